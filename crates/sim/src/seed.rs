@@ -25,6 +25,8 @@ pub struct SeedReport {
     pub entries: u64,
     /// Number of submitted tasks.
     pub tasks: u64,
+    /// Checksum of the final state; 0 after a panic.
+    pub checksum: u128,
     /// Counts of the events that the seed went through.
     pub tally: Tally,
 }
@@ -69,6 +71,7 @@ fn run(seed: u64, lines: Option<Lines>, recount_always: bool) -> SeedReport {
             simulated_us: outcome.simulated_us,
             entries: outcome.entries,
             tasks: outcome.tasks,
+            checksum: outcome.checksum,
             tally: outcome.tally,
         },
         Err(payload) => {
@@ -84,6 +87,7 @@ fn run(seed: u64, lines: Option<Lines>, recount_always: bool) -> SeedReport {
                 simulated_us: 0,
                 entries: 0,
                 tasks: 0,
+                checksum: 0,
                 tally: Tally::default(),
             }
         }

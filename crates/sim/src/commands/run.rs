@@ -39,6 +39,7 @@ fn print_figures(total: &Total, jobs: usize, out: &mut dyn Write) -> anyhow::Res
         "{seeds} seeds, {events} events, {entries} entries, {tasks} tasks in {seconds:.2} s on {jobs} core{plural}"
     )?;
     writeln!(out, "{:.0} seeds/s, {:.0} events/s", per_second(seeds), per_second(events))?;
+    writeln!(out, "checksum of all final states: {:032x}", total.checksum)?;
     let (hours, times) = (simulated / 3600.0, simulated / seconds);
     writeln!(out, "{hours:.1} hours simulated: {times:.0} times real time, {:.0} per core", times / jobs as f64)?;
     Ok(())

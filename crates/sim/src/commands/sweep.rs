@@ -16,6 +16,8 @@ pub(crate) struct Total {
     pub(crate) events: u64,
     pub(crate) entries: u64,
     pub(crate) tasks: u64,
+    /// Sum of the checksums of all final states. Two builds that behave the same have the same sum.
+    pub(crate) checksum: u128,
     pub(crate) simulated: Duration,
     pub(crate) tally: Tally,
     pub(crate) took: Duration,
@@ -29,6 +31,7 @@ impl Total {
         self.events += report.events;
         self.entries += report.entries;
         self.tasks += report.tasks;
+        self.checksum = self.checksum.wrapping_add(report.checksum);
         self.simulated += Duration::from_micros(report.simulated_us);
         self.tally.add(&report.tally);
         if report.violation.is_some() && self.failed.as_ref().is_none_or(|failed| report.seed < failed.seed) {

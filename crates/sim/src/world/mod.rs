@@ -92,6 +92,7 @@ pub(crate) struct Outcome {
     pub(crate) simulated_us: u64,
     pub(crate) entries: u64,
     pub(crate) tasks: u64,
+    pub(crate) checksum: u128,
     pub(crate) tally: Tally,
 }
 
@@ -165,6 +166,7 @@ impl World {
             simulated_us: self.now_us(),
             entries: self.log.index(),
             tasks: self.log.state().runs().map(|run| run.ledger().selected).sum(),
+            checksum: self.log.state().checksum(),
             tally: self.judge.tally,
         }
     }
