@@ -6,9 +6,9 @@ use muster_proto::v1::{Quarantine, RetryElsewhere, RetryRules, TaskResult};
 
 use crate::State;
 use crate::cause;
+use crate::fault::retry_policy::shown;
 use crate::history::{self, History};
 use crate::limits::DEMAND_MS;
-use crate::retry_policy::shown;
 use crate::schedule::demand;
 use crate::state::amounts::amount;
 use crate::state::task::outcome_of;

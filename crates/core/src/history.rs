@@ -7,8 +7,8 @@ use std::sync::Arc;
 use muster_proto::v1::{CircuitState, HistoryEntry, SnapshotHistory, TaskRef, TaskResult};
 use smallvec::SmallVec;
 
+use crate::fault::test_circuit::TestCircuit;
 use crate::limits::{HISTORY_SHARD_ENTRIES_MAX, HISTORY_SHARDS};
-use crate::test_circuit::TestCircuit;
 use crate::time::LogTime;
 
 /// Weight of the moving mean: a new duration counts for one part in this number.

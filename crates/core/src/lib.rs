@@ -14,17 +14,15 @@ pub mod cause;
 pub mod chunked;
 pub mod effect;
 pub mod explain;
+pub mod fault;
 pub mod history;
 pub mod invariants;
 pub mod leader;
 pub mod limits;
 pub mod planted;
-pub mod retry;
-pub mod retry_policy;
 pub mod schedule;
 pub mod snapshot;
 pub mod state;
-pub mod test_circuit;
 pub mod time;
 pub mod view;
 

@@ -4,7 +4,8 @@ mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_core::{LogPosition, Refusal, Reply, State, invariants, retry};
+use muster_core::fault::retry;
+use muster_core::{LogPosition, Refusal, Reply, State, invariants};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;

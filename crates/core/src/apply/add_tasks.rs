@@ -11,12 +11,12 @@ use muster_proto::v1::{AddTasks, RetryRules, TaskRef, TaskResult, TaskSpec};
 
 use super::{Answer, Context};
 use crate::effect::{Refusal, Reply};
+use crate::fault::retry_policy;
 use crate::history;
 use crate::limits::{
     LOCK_NAME_BYTES_MAX, RETRY_RULES_MAX, TASK_AFTER_MAX, TASK_LOCKS_MAX, TASKS_LIVE_MAX, UNSEALED_SILENT_MS_MAX,
 };
 use crate::planted::{self, Bug};
-use crate::retry_policy;
 use crate::state::index::name_digest;
 use crate::state::{Run, State, Task};
 

@@ -10,10 +10,10 @@ use super::Context;
 use super::suspects::result_of;
 use crate::LogPosition;
 use crate::effect::Effect;
+use crate::fault::retry::{self, Next, Standpoint};
 use crate::history::{self, Recorded};
 use crate::limits::RUN_KEPT_OUTPUT_BYTES_MAX;
 use crate::planted::{self, Bug};
-use crate::retry::{self, Next, Standpoint};
 use crate::state::task::Phase;
 use crate::state::{Run, State, Suspicion};
 

@@ -10,8 +10,8 @@ use super::Context;
 use super::suspects::result_of;
 use crate::State;
 use crate::effect::Effect;
+use crate::fault::retry::Next;
 use crate::planted::{self, Bug};
-use crate::retry::Next;
 
 impl State {
     /// Returns the decision after an attempt, unless it is a retry and the run has no retries left. The failure is

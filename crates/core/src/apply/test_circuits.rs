@@ -1,15 +1,15 @@
 //! Applies the limits of test circuits: refused retries and refused confirmations by another worker. For the state
 //! changes, see:
-//! [`crate::test_circuit`].
+//! [`crate::fault::test_circuit`].
 
 use muster_proto::v1::{CircuitState, Outcome, TaskRef, TaskResult};
 
 use super::Context;
 use crate::State;
 use crate::effect::Effect;
+use crate::fault::retry::Next;
 use crate::history;
 use crate::planted::{self, Bug};
-use crate::retry::Next;
 
 impl State {
     /// Returns the key of the test, which is the same in every run of its project.

@@ -9,10 +9,10 @@ use muster_proto::v1::{CancelMode, CancelReason, Ledger, RetryRules, RunOptions,
 use super::share::Share;
 use super::task::Task;
 use crate::chunked::Chunked;
+use crate::fault::retry_policy::RetryPolicy;
 use crate::limits::{
     CONFIRMATIONS_MIN, CONFIRMATIONS_PERCENT, RETRIED_PERCENT, RETRIED_TASKS_MIN, UNSEALED_SILENT_MS_MAX,
 };
-use crate::retry_policy::RetryPolicy;
 use crate::time::LogTime;
 
 /// One request to execute a set of tasks.

@@ -4,8 +4,8 @@ use muster_proto::outcome::Class;
 use muster_proto::v1::{AttemptReport, Outcome, RunOptions, TaskRef, TaskResult};
 
 use crate::LogPosition;
+use crate::fault::retry_policy::RetryPolicy;
 use crate::planted::{self, Bug};
-use crate::retry_policy::RetryPolicy;
 use crate::state::Task;
 use crate::state::task::outcome_of;
 
