@@ -4,7 +4,7 @@ mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_core::fault::retry;
+use muster_core::fault::backoff;
 use muster_core::{LogPosition, Refusal, Reply, State, invariants};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::command::Kind;
@@ -174,12 +174,12 @@ proptest! {
         least in 0..u64::MAX / 4, most in 0..u64::MAX / 4, retry in 1..200u32, chance in any::<u64>(),
     ) {
         let options = RunOptions { retry_backoff_ms: least, retry_backoff_ms_max: most, ..RunOptions::default() };
-        let ends = |retry| (retry::backoff_ms(retry, &options, 0), retry::backoff_ms(retry, &options, u64::MAX));
+        let ends = |retry| (backoff::backoff_ms(retry, &options, 0), backoff::backoff_ms(retry, &options, u64::MAX));
         let ((from, to), (next_from, next_to)) = (ends(retry), ends(retry + 1));
         prop_assert_eq!((from, next_from), (least, least));
         prop_assert!(from <= to && to <= next_to && next_to <= most.max(least), "{} then {}", to, next_to);
         prop_assert_eq!(to, least.saturating_mul(1 << retry.min(20)).min(most.max(least)));
-        let drawn = retry::backoff_ms(retry, &options, chance);
+        let drawn = backoff::backoff_ms(retry, &options, chance);
         prop_assert!((from..=to).contains(&drawn), "{} is not within {}..={}", drawn, from, to);
     }
 
@@ -187,14 +187,14 @@ proptest! {
     fn simultaneous_backoffs_spread_out(run in 1..100u64, index in 1..1_000_000u64, retry in 1..6u32) {
         let options = RunOptions { retry_backoff_ms: 1_000, retry_backoff_ms_max: 60_000, ..RunOptions::default() };
         let entry = LogPosition { term: 1, index };
-        let drawn = |task| retry::backoff_ms(retry, &options, retry::chance(TaskRef::at(run, task), retry, entry));
-        let span = retry::backoff_ms(retry, &options, u64::MAX) - 1_000;
+        let drawn = |task| backoff::backoff_ms(retry, &options, backoff::chance(TaskRef::at(run, task), retry, entry));
+        let span = backoff::backoff_ms(retry, &options, u64::MAX) - 1_000;
         let mut quarters = [0; 4];
         (0..400).for_each(|task| quarters[((drawn(task) - 1_000) * 4 / (span + 1)) as usize] += 1);
         prop_assert!(quarters.iter().all(|count| (50..=150).contains(count)), "of 400 in each quarter: {:?}", quarters);
         prop_assert_eq!(drawn(7), drawn(7), "the same on every replica");
-        let later = retry::chance(TaskRef::at(run, 7), retry, LogPosition { term: 1, index: index + 1 });
-        prop_assert_ne!(retry::chance(TaskRef::at(run, 7), retry, entry), later);
+        let later = backoff::chance(TaskRef::at(run, 7), retry, LogPosition { term: 1, index: index + 1 });
+        prop_assert_ne!(backoff::chance(TaskRef::at(run, 7), retry, entry), later);
     }
 }
 

@@ -19,7 +19,7 @@ use crate::state::{Circuit, CircuitPhase};
 impl State {
     /// Updates the worker's circuit after the end of an attempt. A failure of the test does not count against the
     /// worker yet.
-    pub(super) fn judge_worker(&mut self, context: &mut Context, at: TaskRef, worker: &Arc<str>, outcome: Outcome) {
+    pub(super) fn update_circuit(&mut self, context: &mut Context, at: TaskRef, worker: &Arc<str>, outcome: Outcome) {
         match outcome {
             Outcome::Lost | Outcome::Env => self.strike(context, at, worker, outcome),
             Outcome::Passed => self.worker_passed(context, at, worker),

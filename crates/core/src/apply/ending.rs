@@ -7,15 +7,13 @@ use muster_proto::v1::{
 };
 
 use super::Context;
-use super::suspects::result_of;
-use crate::LogPosition;
+use super::judging::Ended;
 use crate::effect::Effect;
-use crate::fault::retry::{self, Next, Standpoint};
 use crate::history::{self, Recorded};
 use crate::limits::RUN_KEPT_OUTPUT_BYTES_MAX;
 use crate::planted::{self, Bug};
 use crate::state::task::Phase;
-use crate::state::{Run, State, Suspicion};
+use crate::state::{Run, State};
 
 /// Returns the report of an attempt whose worker can no longer report it.
 pub(super) fn report_of_loss(
@@ -45,11 +43,7 @@ impl State {
         let at = report.task.expect("the caller found it");
         let outcome = report.outcome();
         let (number, worker) = self.free_lease(at);
-        let cancelled = {
-            let run = self.run_mut(at.run).expect("the caller found it");
-            run.task_time_us += report.wall_us;
-            run.cancel.is_some()
-        };
+        self.run_mut(at.run).expect("the caller found it").task_time_us += report.wall_us;
         if outcome == Outcome::Returned {
             // Nothing was executed, so this does not count as an attempt.
             self.run_mut(at.run).expect("the caller found it").attempts -= 1;
@@ -58,63 +52,8 @@ impl State {
             self.stored.totals.count_attempt(outcome);
             self.keep_attempt(at, number, &worker, report);
         }
-        self.judge_worker(context, at, &worker, outcome);
-        if outcome == Outcome::Passed {
-            self.record_pass(context, at, &worker);
-        }
-        self.test_failed(context, at, outcome);
-        let outcome = self.confirm_failure(context, at, &worker, outcome);
-        let next = self.decide(context.at, at, &worker, outcome, cancelled);
-        let next = self.within_share(context, at, outcome, next);
-        self.test_retries(context, at, outcome, &next);
-        match next {
-            Next::End(result) => {
-                self.forget_probe(at, &worker);
-                self.clear_suspicion(at);
-                self.record_result(context, at, result);
-            }
-            Next::Suspect { backoff_ms } => {
-                let suspicion = Suspicion { worker, result: result_of(outcome) };
-                self.suspect(context, at, suspicion);
-                self.requeue(at, if planted::is(Bug::SkipBackoff) { 0 } else { backoff_ms }, true);
-                context.effects.push(Effect::Suspected { task: at, attempt: number });
-            }
-            Next::Again { backoff_ms, front } => {
-                self.forget_probe(at, &worker);
-                self.prefer_another(at, backoff_ms);
-                self.requeue(at, if planted::is(Bug::SkipBackoff) { 0 } else { backoff_ms }, front);
-                if outcome != Outcome::Returned {
-                    context.effects.push(Effect::Retried { task: at, attempt: number });
-                }
-            }
-        }
+        self.judge_attempt(context, &Ended { at, number, worker, outcome });
         self.end_run_if_done(context, at.run);
-    }
-
-    fn decide(
-        &mut self,
-        entry: LogPosition,
-        at: TaskRef,
-        worker: &Arc<str>,
-        outcome: Outcome,
-        cancelled: bool,
-    ) -> Next {
-        let run = self.run(at.run).expect("the caller found it");
-        let task = run.task(at.index).expect("the caller found it");
-        let suspicion = run.suspicion(at.index);
-        let standpoint = Standpoint {
-            cancelled,
-            suspicion: suspicion.map(|suspicion| suspicion.result),
-            has_witness: suspicion.is_some() && task.fit().is_some_and(|fit| self.has_witness(fit)),
-            in_doubt: suspicion.is_none() && self.is_in_doubt(at, worker, outcome),
-            retry_refused: self.refuses_retry(at, outcome),
-            chance: retry::chance(at, task.granted, entry),
-        };
-        let decide = |standpoint: &Standpoint| retry::decide(task, outcome, &run.retry_policy(at.index), standpoint);
-        let next = decide(&standpoint);
-        let refused = standpoint.retry_refused && next != decide(&Standpoint { retry_refused: false, ..standpoint });
-        self.stored.totals.retries_refused_by_circuit += u64::from(refused);
-        next
     }
 
     /// Takes the lease from the task and from its session. The task is pending afterwards. Returns the attempt's number
@@ -148,16 +87,6 @@ impl State {
         let task = self.task_mut(at).expect("the caller found it");
         let (worker, report) = (worker.to_owned(), Some(report));
         task.keep_attempt(Attempt { number, worker, report, ..Attempt::default() });
-    }
-
-    fn requeue(&mut self, at: TaskRef, backoff_ms: u64, front: bool) {
-        let now = self.stored.log_time;
-        let task = self.task_mut(at).expect("the caller found it");
-        let not_before = if backoff_ms == 0 { now } else { now.after_ms(backoff_ms) };
-        task.phase = Phase::Pending { not_before };
-        task.front = front;
-        let run = self.stored.runs.get(&at.run).expect("the caller found it");
-        self.index.enqueue(at, run.task(at.index).expect("the caller found it"), now);
     }
 
     /// Records the only result of a pending task, and its consequences for other tasks.

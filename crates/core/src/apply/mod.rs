@@ -1,6 +1,6 @@
 //! Applies log entries: matches the commands and advances log time. Each command has its own file. Shared parts have
-//! files too: [`ending`] ends attempts, tasks and runs, [`circuits`] judges workers, [`suspects`] handles failures that
-//! are not final yet, [`retry_share`] limits how many are repeated, and [`preferences`] decides where.
+//! files too: [`ending`] ends attempts, tasks and runs, [`judging`] decides on retries, and [`preferences`] places them.
+//! [`circuits`] counts faults of workers, and [`suspects`] handles failures that are not final yet.
 
 mod abandoned;
 mod add_tasks;
@@ -14,11 +14,11 @@ mod finish_attempts;
 mod first_words;
 mod format;
 mod grant_leases;
+mod judging;
 mod open_run;
 mod preferences;
 mod quarantine_worker;
 mod register_worker;
-mod retry_share;
 mod seal_run;
 mod set_tenant;
 mod set_token;

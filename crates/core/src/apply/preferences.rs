@@ -13,8 +13,8 @@ use muster_proto::outcome::Class;
 use muster_proto::v1::{Attempt, Cause, CauseKind, Outcome, TaskRef, TaskResult};
 
 use super::Context;
-use super::suspects::result_of;
 use crate::State;
+use crate::fault::judge::result_of;
 use crate::limits::{PREFER_ANOTHER_MS, REQUIRE_ANOTHER_MS};
 use crate::planted::{self, Bug};
 use crate::state::task::outcome_of;

@@ -5,14 +5,14 @@
 
 use std::sync::Arc;
 
-use muster_proto::v1::{Cause, CauseKind, CircuitState, ConfirmFailures, Outcome, TaskRef, TaskResult};
+use muster_proto::v1::{Cause, CauseKind, CircuitState, ConfirmFailures, Outcome, TaskRef};
 
 use super::Context;
 use crate::State;
 use crate::effect::Effect;
 use crate::limits::FAILURE_THRESHOLD;
 use crate::state::task::outcome_of;
-use crate::state::{Circuit, Fit, Phase, Suspicion, Task};
+use crate::state::{Circuit, Fit, Phase, Suspicion};
 
 impl State {
     /// Returns true if another worker must confirm a failure on this worker. No other worker may have failed the task
@@ -39,7 +39,7 @@ impl State {
             && self.has_witness(&Fit::but_not_on(task.fit(), worker))
     }
 
-    fn is_distrusted(&self, worker: &str) -> bool {
+    pub(super) fn is_distrusted(&self, worker: &str) -> bool {
         self.circuit(worker).is_some_and(|circuit| circuit.is_broken() || circuit.quarantine().is_some())
     }
 
@@ -77,25 +77,9 @@ impl State {
         self.task_mut(at).expect("the caller found it").goes_anywhere();
     }
 
-    /// Handles a test that passed on a worker. This counts against the workers on which it failed. If the worker of the
-    /// unconfirmed failure is distrusted, that failure is blamed on the worker and not on the test.
-    pub(super) fn record_pass(&mut self, context: &mut Context, at: TaskRef, worker: &Arc<str>) {
-        if self.task(at).is_some_and(Task::quarantined) {
-            return;
-        }
-        for other in self.failed_on_others(at, worker) {
-            self.vote(context, at, &other, worker);
-        }
-        let run = self.run(at.run).expect("the caller found it");
-        let Some(accuser) = run.suspicion(at.index).map(|suspicion| Arc::clone(&suspicion.worker)) else { return };
-        if self.is_distrusted(&accuser) {
-            self.reclass(context, at, &accuser, worker);
-        }
-    }
-
     /// Blames a task's failures on a worker on that worker. `passed_on`: another worker that passed the test, if there
     /// is one.
-    fn reclass(&mut self, context: &mut Context, at: TaskRef, worker: &str, passed_on: &str) {
+    pub(super) fn reclass(&mut self, context: &mut Context, at: TaskRef, worker: &str, passed_on: &str) {
         let circuit = self.circuit(worker);
         let state = match circuit.map(Circuit::state) {
             _ if circuit.is_some_and(|circuit| circuit.quarantine().is_some()) => CircuitState::Unspecified,
@@ -129,29 +113,6 @@ impl State {
         context.effects.extend(reclassed);
     }
 
-    /// Returns the outcome that an ended attempt counts as. A suspect test that fails on another worker confirms the
-    /// failure. If that worker is distrusted too, the failure is blamed on it and another worker is asked.
-    pub(super) fn confirm_failure(
-        &mut self,
-        context: &mut Context,
-        at: TaskRef,
-        worker: &Arc<str>,
-        outcome: Outcome,
-    ) -> Outcome {
-        let run = self.run(at.run).expect("the caller found it");
-        if !outcome.is_failure() || run.suspicion(at.index).is_none() {
-            return outcome;
-        }
-        if self.is_distrusted(worker) {
-            self.reclass(context, at, worker, "");
-            self.forget_probe(at, worker);
-            return Outcome::Env;
-        }
-        self.clear_suspicion(at);
-        self.run_mut(at.run).expect("the caller found it").confirmed += 1;
-        outcome
-    }
-
     /// Makes failures final if no worker is left that could confirm them.
     pub(super) fn settle_suspects(&mut self, context: &mut Context) {
         let suspects: Vec<_> = self.index.suspects.values().flatten().copied().collect();
@@ -174,14 +135,5 @@ impl State {
         self.index.dequeue(at, run.task(at.index).expect("it is a suspect"));
         self.clear_suspicion(at);
         self.record_result(context, at, result);
-    }
-}
-
-/// Returns the result of a task whose last attempt ended with this outcome, if that is final.
-pub(super) fn result_of(outcome: Outcome) -> TaskResult {
-    match outcome {
-        Outcome::TimedOut => TaskResult::TimedOut,
-        Outcome::Crashed => TaskResult::Crashed,
-        _ => TaskResult::Failed,
     }
 }

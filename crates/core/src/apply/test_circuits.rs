@@ -7,7 +7,7 @@ use muster_proto::v1::{CircuitState, Outcome, TaskRef, TaskResult};
 use super::Context;
 use crate::State;
 use crate::effect::Effect;
-use crate::fault::retry::Next;
+use crate::fault::judge::Next;
 use crate::history;
 use crate::planted::{self, Bug};
 
@@ -44,7 +44,7 @@ impl State {
         if !outcome.is_failure() || matches!(next, Next::End(_)) {
             return;
         }
-        self.stored.totals.retries += u64::from(matches!(next, Next::Again { .. }));
+        self.stored.totals.retries += u64::from(matches!(next, Next::Retry { .. }));
         let (key, now) = (self.test_key(at), self.stored.log_time);
         if self.stored.history.circuit_mut(key).is_some_and(|circuit| circuit.retries(at, now)) {
             self.test_circuit_moved(context, at, CircuitState::HalfOpen);

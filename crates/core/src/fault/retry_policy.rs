@@ -1,7 +1,7 @@
 //! Rules for retrying a task: its own rules, and those of its run where it has none. Pure.
 
 use muster_proto::outcome::Class;
-use muster_proto::v1::{AttemptReport, Outcome, RetryCauses, RetryClass, RetryElsewhere, RetryRules, RunOptions};
+use muster_proto::v1::{AttemptReport, RetryCauses, RetryClass, RetryElsewhere, RetryRules, RunOptions};
 
 use crate::limits::{EXIT_CODE_MAX, RETRIES_MAX, RETRY_EXIT_CODES_MAX};
 
@@ -63,7 +63,7 @@ fn has(causes: &RetryCauses, class: Class, report: &AttemptReport) -> bool {
         Class::Infra => RetryClass::Infra,
         Class::Preempted => return false,
     };
-    let coded = report.outcome() == Outcome::Failed && causes.exit_codes.contains(&report.exit_code);
+    let coded = class == Class::Test && causes.exit_codes.contains(&report.exit_code);
     coded || causes.classes().any(|class| class == word)
 }
 
@@ -120,6 +120,8 @@ pub(crate) fn shown(causes: &RetryCauses) -> String {
 
 #[cfg(test)]
 mod tests {
+    use muster_proto::v1::Outcome;
+
     use super::*;
 
     fn causes(classes: &[RetryClass], exit_codes: &[i32]) -> Option<RetryCauses> {

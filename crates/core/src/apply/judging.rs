@@ -1,0 +1,139 @@
+//! Has an ended attempt judged by [`judge`]: updates the circuits, gathers the facts, and carries out the judgement.
+
+use std::sync::Arc;
+
+use muster_proto::v1::{Outcome, TaskRef};
+
+use super::Context;
+use crate::effect::Effect;
+use crate::fault::backoff;
+use crate::fault::judge::{Blame, Facts, Judgement, Next, RetryLimit, Unconfirmed, judge, result_of};
+use crate::planted::{self, Bug};
+use crate::state::{Phase, State, Suspicion, Task};
+
+/// An attempt whose lease was freed and whose report is kept.
+pub(super) struct Ended {
+    pub(super) at: TaskRef,
+    pub(super) number: u32,
+    pub(super) worker: Arc<str>,
+    pub(super) outcome: Outcome,
+}
+
+impl State {
+    /// Gives the task its result, or queues it again.
+    pub(super) fn judge_attempt(&mut self, context: &mut Context, ended: &Ended) {
+        // This comes first, because a circuit that this attempt opens already counts for it.
+        self.update_circuits(context, ended);
+        let judgement = judge(&self.facts(context, ended));
+        if let Some(blame) = judgement.blame {
+            self.blame(context, ended, blame);
+        }
+        self.count_retry(context, ended.at, judgement);
+        self.take_next_step(context, ended, judgement);
+    }
+
+    fn update_circuits(&mut self, context: &mut Context, &Ended { at, ref worker, outcome, .. }: &Ended) {
+        self.update_circuit(context, at, worker, outcome);
+        if outcome == Outcome::Passed && !self.task(at).is_some_and(Task::quarantined) {
+            for other in self.failed_on_others(at, worker) {
+                self.vote(context, at, &other, worker);
+            }
+        }
+        self.test_failed(context, at, outcome);
+    }
+
+    fn facts<'a>(&'a self, context: &Context, &Ended { at, ref worker, outcome, .. }: &'a Ended) -> Facts<'a> {
+        let run = self.run(at.run).expect("the caller found it");
+        let task = run.task(at.index).expect("the caller found it");
+        let unconfirmed = run.suspicion(at.index).map(|suspicion| Unconfirmed {
+            worker: &suspicion.worker,
+            distrusted: self.is_distrusted(&suspicion.worker),
+            result: suspicion.result,
+            has_witness: task.fit().is_some_and(|fit| self.has_witness(fit)),
+        });
+        Facts {
+            outcome,
+            worker,
+            worker_distrusted: self.is_distrusted(worker),
+            attempts: task.attempts(),
+            policy: run.retry_policy(at.index),
+            cancelled: run.cancel.is_some(),
+            unconfirmed,
+            may_confirm: unconfirmed.is_none() && self.is_in_doubt(at, worker, outcome),
+            circuit_refuses: self.refuses_retry(at, outcome),
+            share_spent: !task.retried && run.retries_left() == 0 && !planted::is(Bug::UnboundedRetries),
+            chance: backoff::chance(at, task.granted, context.at),
+        }
+    }
+
+    fn blame(&mut self, context: &mut Context, &Ended { at, ref worker, .. }: &Ended, blame: Blame) {
+        match blame {
+            Blame::Test => {
+                self.clear_suspicion(at);
+                self.run_mut(at.run).expect("the caller found it").confirmed += 1;
+            }
+            Blame::EarlierWorker => {
+                let suspicion = self.run(at.run).and_then(|run| run.suspicion(at.index));
+                let earlier = Arc::clone(&suspicion.expect("the facts name it").worker);
+                self.reclass(context, at, &earlier, worker);
+            }
+            Blame::ThisWorker => self.reclass(context, at, worker, ""),
+        }
+    }
+
+    /// Counts a retry after a failure of the test, or its refusal.
+    fn count_retry(&mut self, context: &mut Context, at: TaskRef, judgement: Judgement) {
+        let Judgement { counts_as, next, refused_by, .. } = judgement;
+        match refused_by {
+            Some(RetryLimit::TestCircuit) => self.stored.totals.retries_refused_by_circuit += 1,
+            Some(RetryLimit::RunShare) => {
+                self.stored.totals.retries_refused_by_share += 1;
+                let run = self.run_mut(at.run).expect("the caller found it");
+                run.retries_refused += 1;
+                if run.retries_refused == 1 {
+                    context.effects.push(Effect::RetriesSpent { run: at.run });
+                }
+            }
+            None if counts_as.is_failure() && matches!(next, Next::Retry { .. }) => {
+                let before = std::mem::replace(&mut self.task_mut(at).expect("the caller found it").retried, true);
+                self.run_mut(at.run).expect("the caller found it").retried += u64::from(!before);
+            }
+            None => {}
+        }
+        self.test_retries(context, at, counts_as, &next);
+    }
+
+    fn take_next_step(&mut self, context: &mut Context, ended: &Ended, judgement: Judgement) {
+        let &Ended { at, number, ref worker, outcome } = ended;
+        match judgement.next {
+            Next::End(result) => {
+                self.forget_probe(at, worker);
+                self.clear_suspicion(at);
+                self.record_result(context, at, result);
+            }
+            Next::Confirm { backoff_ms } => {
+                self.suspect(context, at, Suspicion { worker: Arc::clone(worker), result: result_of(outcome) });
+                self.requeue(at, backoff_ms, true);
+                context.effects.push(Effect::Suspected { task: at, attempt: number });
+            }
+            Next::Retry { backoff_ms, front } => {
+                self.forget_probe(at, worker);
+                self.prefer_another(at, backoff_ms);
+                self.requeue(at, backoff_ms, front);
+                if outcome != Outcome::Returned {
+                    context.effects.push(Effect::Retried { task: at, attempt: number });
+                }
+            }
+        }
+    }
+
+    fn requeue(&mut self, at: TaskRef, backoff_ms: u64, front: bool) {
+        let now = self.stored.log_time;
+        let task = self.task_mut(at).expect("the caller found it");
+        let not_before = if backoff_ms == 0 || planted::is(Bug::SkipBackoff) { now } else { now.after_ms(backoff_ms) };
+        task.phase = Phase::Pending { not_before };
+        task.front = front;
+        let run = self.stored.runs.get(&at.run).expect("the caller found it");
+        self.index.enqueue(at, run.task(at.index).expect("the caller found it"), now);
+    }
+}
