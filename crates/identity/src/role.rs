@@ -11,7 +11,7 @@ use crate::limits::NAME_BYTES_MAX;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// May read everything.
+    /// May see runs, without their environment.
     Read,
     /// May also submit and cancel runs.
     Submit,

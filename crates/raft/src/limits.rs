@@ -31,10 +31,10 @@ pub const LOG_CACHE_ENTRIES_MAX: usize = 64 << 10;
 pub const LOG_READ_BUFFER_BYTES: usize = 1 << 20;
 /// Bytes handed to the log's writer and not yet written.
 pub const LOG_FLUSH_QUEUE_BYTES_MAX: usize = 32 << 20;
-/// A snapshot is taken after this many entries...
+/// Bytes of entries that are read back at once for a peer.
 pub const LOG_READ_BYTES_MAX: usize = 4 << 20;
 
-/// A snapshot is taken after so many entries...
+/// A snapshot is taken after this many entries...
 pub const SNAPSHOT_EVERY_ENTRIES: u64 = 50_000;
 /// ...or after this many bytes of entries, whichever comes first. If the last snapshot was larger, its size counts
 /// instead.

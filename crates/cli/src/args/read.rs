@@ -65,7 +65,7 @@ pub(crate) struct TasksArgs {
     /// Only tasks whose names contain this text
     #[arg(long, value_name = "TEXT")]
     pub(crate) name: Option<String>,
-    /// Only tasks that this worker runs or has run
+    /// Only tasks that this worker runs or has run; with --state leased, only those that it holds now
     #[arg(long, value_name = "WORKER")]
     pub(crate) worker: Option<String>,
     #[command(flatten)]

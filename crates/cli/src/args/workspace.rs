@@ -6,10 +6,9 @@ use clap::Args;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct WorkspaceArgs {
-    /// Method to get the project files to workers: snapshot sends the files that git tracks, with your edits;
-    /// shared:PATH uses a directory that workers have; git:URL@REVISION checks them out; none expects them at the same
-    /// path [default: with
-    /// --cluster snapshot, for commands outside of a git repository none]
+    /// Method to get the project files to workers: snapshot sends the files that git tracks or does not ignore, with
+    /// your edits; shared:PATH uses a directory that workers have; git:URL@REVISION checks them out; none expects them
+    /// at the same path [default: with --cluster snapshot, for commands outside of a git repository none]
     #[arg(long, value_name = "HOW", value_parser = parse)]
     pub(crate) workspace: Option<How>,
     /// Command that each worker runs in the project files before the first test, once per version of the files, such as

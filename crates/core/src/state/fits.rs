@@ -16,7 +16,7 @@ pub(crate) struct Fits {
     known: BTreeMap<u32, Known>,
     numbers: BTreeMap<Arc<Fit>, u32>,
     last_fit: u32,
-    /// Number of fits above which unused ones are forgotten.
+    /// Number of fits at which unused ones are forgotten.
     kept_max: usize,
     /// Numbers of the labels by which fits are found, by key and value.
     labels: BTreeMap<String, BTreeMap<String, u32>>,

@@ -67,6 +67,6 @@ pub(super) async fn write(me: &Arc<LocalNode>, raft: &Raft, address: &str) {
     match raft.change_membership(ChangeMembers::SetNodes(moved), false).await {
         Ok(_) => tracing::info!(members = names.join(", "), "updated the addresses of moved members"),
         // The leader tries again while it does not hear from some member.
-        Err(error) => tracing::debug!(%error, "updated the addresses of moved members"),
+        Err(error) => tracing::debug!(%error, "cannot update the addresses of moved members"),
     }
 }

@@ -82,7 +82,7 @@ pub(crate) struct Trouble {
 }
 
 impl Loaded {
-    /// Ends the process cleanly, and reports its output since then.
+    /// Ends the process cleanly, and reports what it printed meanwhile.
     pub(crate) async fn finish(
         self,
         session: &Session,

@@ -92,7 +92,7 @@ impl Keeper {
         self.contexts.get(&run).and_then(Option::as_ref).is_some_and(|at| at.told().groups_pinned)
     }
 
-    /// Returns the program that contains a test. Tests that are added during the run use the program without a name.
+    /// Returns the program that contains a test. The nameless program stands for those added during the run.
     fn program(&self, start: &Start) -> Option<&TestProgram> {
         let context = self.contexts.get(&start.task.unwrap_or_default().run)?.as_ref()?;
         let programs = &context.told().runner.as_ref()?.programs;
