@@ -17,7 +17,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::write(out, format!("&{methods:?}"))?;
     tonic_prost_build::configure()
         .build_transport(false)
-        .codec_path("crate::codec::WireCodec")
+        .codec_path("crate::net::codec::WireCodec")
         .extern_path(".muster.v1", "::muster_proto::v1")
         .compile_fds(compiled)?;
     Ok(())

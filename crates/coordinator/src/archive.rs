@@ -1,7 +1,7 @@
 //! Archives of finished runs. Each is one immutable blob, so that the tasks can leave memory.
 //!
 //! [`format`] defines the file format, [`write`] creates an archive from the state, and [`read`] reads its blocks. The
-//! [`crate::archiver`] decides when to write one and proposes `archive_run` afterwards.
+//! [`crate::leader::archiver`] decides when to write one and proposes `archive_run` afterwards.
 
 pub(crate) mod format;
 pub mod read;

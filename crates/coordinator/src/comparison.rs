@@ -14,9 +14,9 @@ use muster_proto::v1::ChecksumRequest;
 use muster_raft::{Marked, Member};
 use tokio::time::Instant;
 
+use crate::api::refusal::End;
 use crate::consensus::ClusterChange;
 use crate::limits::{CHECKSUM_ASKED_EVERY_MS, CHECKSUM_WAIT_MS_MAX};
-use crate::refusal::End;
 use crate::shared::Shared;
 use crate::stubs::cluster_client::ClusterClient;
 

@@ -10,12 +10,12 @@ use muster_proto::layout::DataDir;
 use muster_proto::v1::{AttemptReport, ProcessIdentity};
 use muster_raft::{Disk, RealDisk};
 
-use crate::audit::Audit;
+use crate::auth::audit::Audit;
+use crate::auth::guard::Guard;
 use crate::clock::{Clock, SystemClock};
-use crate::forward::Channels;
 use crate::gauges::{HostGauges, ProcessGauges};
-use crate::guard::Guard;
 use crate::limits::{BLOBS_BYTES_MAX, BLOBS_KEPT_MS, BLOBS_TENDED_MS, TICKS_PER_HEARTBEAT, WATCH_STALL_MS_MAX};
+use crate::net::forward::Channels;
 
 /// Settings of a coordinator.
 #[derive(Clone)]

@@ -8,17 +8,17 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use crate::api::refusal::End;
+use crate::auth::certificate;
 use crate::blobs::maintenance::maintain;
-use crate::certificate;
 use crate::comparison::{self, compare};
 use crate::config::{Config, LocalRecovery};
 use crate::consensus::Consensus;
-use crate::event::Event;
+use crate::leader::event::Event;
+use crate::leader::host_restart::{RecoverError, recover};
+use crate::leader::main_loop::{MainLoop, Sources};
 use crate::limits::INBOX_EVENTS_MAX;
-use crate::main_loop::{MainLoop, Sources};
-use crate::recover::{RecoverError, recover};
-use crate::refusal::End;
-use crate::serve::GrpcService;
+use crate::net::serve::GrpcService;
 use crate::shared::{Inboxes, Shared};
 
 /// Why a coordinator could not be started.

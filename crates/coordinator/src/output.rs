@@ -1,7 +1,10 @@
 //! Streams the output of an attempt from a byte offset, and follows it while the attempt runs. Missing output is
 //! reported as an error, never as an empty success. Output on other machines is read through [`remote`].
 
+pub(crate) mod reads;
+pub(crate) mod relay;
 mod remote;
+pub(crate) mod request;
 
 use std::io::{ErrorKind, SeekFrom};
 use std::sync::Arc;
@@ -14,11 +17,11 @@ use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use tonic::Status;
 
-use crate::feed::{Feed, FeedStream, NotTaken, feed};
+use crate::auth::tenant::Sight;
 use crate::limits::{OUTPUT_CHUNKS_MAX, OUTPUT_POLL_MS, OUTPUT_STREAMS_MAX};
 use crate::query::{self, OutputFile};
 use crate::shared::Shared;
-use crate::tenant::Sight;
+use crate::watch::feed::{Feed, FeedStream, NotTaken, feed};
 
 /// Stream of output chunks that a client receives.
 pub(crate) type OutputStream = FeedStream<OutputChunk>;
@@ -41,14 +44,14 @@ pub(crate) fn begin(
 /// Reason why a stream ends before the output does.
 enum Cut {
     Gone,
-    SentRuns(Status),
+    Failed(Status),
     /// No output exists, and none is missing.
     Complete,
 }
 
 impl From<Status> for Cut {
     fn from(status: Status) -> Self {
-        Self::SentRuns(status)
+        Self::Failed(status)
     }
 }
 
@@ -60,7 +63,7 @@ impl From<NotTaken> for Cut {
 
 impl From<query::QueryError> for Cut {
     fn from(error: query::QueryError) -> Self {
-        Self::SentRuns(error.into())
+        Self::Failed(error.into())
     }
 }
 
@@ -78,10 +81,10 @@ impl Reader {
         let read = tokio::select! {
             biased;
             read = self.read_all() => read,
-            status = shared.stopped_serving() => Err(Cut::SentRuns(status)),
+            status = shared.stopped_serving() => Err(Cut::Failed(status)),
         };
         match read {
-            Err(Cut::SentRuns(status)) => self.feed.fail(status),
+            Err(Cut::Failed(status)) => self.feed.fail(status),
             // A client that has disconnected does not need the end marker.
             Err(Cut::Complete) => drop(self.send(Vec::new(), true).await),
             Err(Cut::Gone) | Ok(()) => {}

@@ -1,8 +1,9 @@
 //! Serves people and monitoring that use a browser, `curl` or Prometheus: `/metrics`, `/livez`, `/readyz`. Any version
-//! of HTTP works: [`http1`] serves connections with version 1.1, [`crate::serve`] forwards requests over version 2.
+//! of HTTP works: [`http1`] serves connections with version 1.1, [`crate::net::serve`] forwards requests over version 2.
 //!
 //! Every caller may see whether a node is alive and ready. Metrics need permission to read.
 
+pub(crate) mod counters;
 mod health;
 pub(crate) mod http1;
 mod metrics;
@@ -14,7 +15,7 @@ use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, header};
 use tonic::{Code, Status};
 
-use crate::guard;
+use crate::auth::guard;
 use crate::shared::Shared;
 
 /// Answer to unsupported requests.

@@ -8,23 +8,23 @@ use muster_proto::v1::command::Kind;
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::Status;
 
-use crate::admission::Admission;
+use crate::api::refusal::{End, Failure};
 use crate::archive::{ArchiveReader, ArchiveSource, DirArchive};
 use crate::blobs::copies::Blobs;
 use crate::blobs::store::BlobStore;
 use crate::checksums::Checksums;
 use crate::config::Config;
 use crate::consensus::{Consensus, Leadership};
-use crate::counters::Counters;
-use crate::event::Event;
-use crate::forward::{self, Forwarder};
+use crate::leader::event::Event;
+use crate::leader::worker_sessions::present::ConnectedSessions;
 use crate::limits::{ADD_STREAMS_MAX, HTTP1_CONNECTIONS_MAX, OUTPUT_STREAMS_MAX, WATCHES_MAX};
-use crate::places::Places;
+use crate::net::admission::Admission;
+use crate::net::forward::{self, Forwarder};
+use crate::net::places::Places;
+use crate::pages::counters::Counters;
 use crate::query::{Answer, QueryError};
-use crate::refusal::{End, Failure};
-use crate::running::RunningTable;
-use crate::signals::Signals;
-use crate::worker_sessions::present::ConnectedSessions;
+use crate::watch::running::RunningTable;
+use crate::watch::signals::Signals;
 
 /// Command that was handed over to the main loop.
 pub(crate) struct Submitted(oneshot::Receiver<Result<Reply, Failure>>);

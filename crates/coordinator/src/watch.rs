@@ -5,6 +5,10 @@
 //! costs only its bounded queue. A client that reads nothing for too long is disconnected with a status that names its
 //! cursor. It loses nothing if it reconnects with this cursor.
 
+pub(crate) mod feed;
+pub(crate) mod running;
+pub(crate) mod signals;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,13 +21,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tonic::Status;
 
-use crate::feed::{Feed, FeedStream, NotTaken, feed};
+use crate::auth::tenant::Sight;
 use crate::limits::{PROGRESS_MS_MIN, WATCH_GATHER_MS, WATCH_MESSAGES_MAX, WATCHES_MAX};
 use crate::query::{self, QueryError};
-use crate::running::RunningAttempt;
 use crate::shared::Shared;
-use crate::signals::{Signal, note};
-use crate::tenant::Sight;
+use crate::watch::feed::{Feed, FeedStream, NotTaken, feed};
+use crate::watch::running::RunningAttempt;
+use crate::watch::signals::{Signal, note};
 
 /// Stream of watch events that a client receives.
 pub(crate) type WatchStream = FeedStream<WatchEvent>;
@@ -56,12 +60,12 @@ enum Cut {
     /// The client has disconnected.
     Gone,
     /// The client receives this status.
-    SentRuns(Status),
+    Failed(Status),
 }
 
 impl From<Status> for Cut {
     fn from(status: Status) -> Self {
-        Self::SentRuns(status)
+        Self::Failed(status)
     }
 }
 
@@ -90,10 +94,10 @@ impl Watch {
             tokio::select! {
                 biased;
                 followed = self.follow() => followed,
-                status = &mut stopped => Err(Cut::SentRuns(status)),
+                status = &mut stopped => Err(Cut::Failed(status)),
             }
         };
-        if let Err(Cut::SentRuns(status)) = ended {
+        if let Err(Cut::Failed(status)) = ended {
             tracing::debug!(run = self.run, cursor = self.cursor, %status, "closed a watch");
             self.feed.fail(status);
         }
@@ -216,7 +220,7 @@ impl Watch {
             Err(NotTaken::Stalled) => {
                 let (ms, cursor) = (stall.as_millis(), self.cursor);
                 let text = format!("the client read nothing from this watch for {ms} ms; resume from cursor {cursor}");
-                Err(Cut::SentRuns(Status::aborted(text)))
+                Err(Cut::Failed(Status::aborted(text)))
             }
         }
     }
@@ -253,6 +257,6 @@ fn progress(state: &State, run: u64, running: &[RunningAttempt], now: Duration) 
 
 impl From<QueryError> for Cut {
     fn from(error: QueryError) -> Self {
-        Self::SentRuns(error.into())
+        Self::Failed(error.into())
     }
 }

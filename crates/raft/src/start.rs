@@ -34,7 +34,7 @@ use crate::snapshot_store::SnapshotStore;
 use crate::state_machine::{Shared, StateMachine};
 use crate::type_config::{Raft, RaftNode};
 use crate::vote_file::VoteFile;
-use crate::vote_guard_file::RestraintFile;
+use crate::vote_guard_file::VoteGuardFile;
 use crate::wal::{RaftLogWal, Wal};
 use crate::wal_scan;
 
@@ -147,7 +147,7 @@ pub(crate) struct Opened {
     pub(crate) torn_bytes: u64,
     /// True if something was cut off the log, now or earlier, and the node has not caught up since.
     pub(crate) holds_back: bool,
-    pub(crate) restraint: RestraintFile,
+    pub(crate) restraint: VoteGuardFile,
 }
 
 /// Opens all files in a directory. Blocks until they are read.
@@ -158,7 +158,7 @@ pub(crate) fn open(options: &RaftOptions, role: Role) -> Result<Opened, StartErr
     let has_log = RealDisk.list(&layout.log())?.iter().any(|file| wal_scan::file_offset(&file.name).is_some());
     let identity = Identity::load_or_mint(disk, &layout.identity(), &options.node, has_log)?;
     let is_member = role == Role::Member;
-    let restraint = RestraintFile::before_opening(options.disk.clone(), layout.restraint(), is_member, has_log)?;
+    let restraint = VoteGuardFile::before_opening(options.disk.clone(), layout.restraint(), is_member, has_log)?;
     let wal = open_wal(disk, &layout)?;
     let torn_bytes = wal.torn_bytes();
     let holds_back = restraint.after_opening(torn_bytes > 0)?;
@@ -257,7 +257,7 @@ async fn hold_back(
     raft: &Raft,
     me: &Arc<LocalNode>,
     failure: &Failure,
-    file: RestraintFile,
+    file: VoteGuardFile,
 ) -> Result<Option<AbortHandle>, StartError> {
     let own = *raft.node_id();
     let alone = raft.with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([own])).await;

@@ -24,14 +24,14 @@ struct Stored {
 
 /// See the module's documentation.
 #[derive(Clone, Debug)]
-pub(crate) struct RestraintFile {
+pub(crate) struct VoteGuardFile {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     /// Value in the file before this start; `None` if there is no file and none is needed.
     before: Option<bool>,
 }
 
-impl RestraintFile {
+impl VoteGuardFile {
     /// Must be called before the log is opened. If there is a log, the node withholds its votes from now on.
     /// `is_member`: true if there are other nodes, or will be.
     pub(crate) fn before_opening(
@@ -106,7 +106,7 @@ mod tests {
 
     /// Simulates one start. Returns whether the node withholds its votes then.
     fn start(disk: &MemDisk, is_member: bool, was_cut: bool) -> bool {
-        let file = RestraintFile::before_opening(Arc::new(disk.clone()), PATH.into(), is_member, true).unwrap();
+        let file = VoteGuardFile::before_opening(Arc::new(disk.clone()), PATH.into(), is_member, true).unwrap();
         file.after_opening(was_cut).unwrap()
     }
 
@@ -119,7 +119,7 @@ mod tests {
             disk.crash();
             assert!(start(&disk, is_member, false), "it has not caught up yet");
         }
-        let file = RestraintFile::before_opening(Arc::new(disk.clone()), PATH.into(), true, true).unwrap();
+        let file = VoteGuardFile::before_opening(Arc::new(disk.clone()), PATH.into(), true, true).unwrap();
         file.end().unwrap();
         disk.crash();
         assert!(!start(&disk, true, false));
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn kill_during_open_keeps_restraint() {
         let disk = disk();
-        RestraintFile::before_opening(Arc::new(disk.clone()), PATH.into(), true, true).unwrap();
+        VoteGuardFile::before_opening(Arc::new(disk.clone()), PATH.into(), true, true).unwrap();
         disk.crash();
         assert!(start(&disk, true, false), "the log may have been cut without anybody having seen it");
     }
@@ -148,7 +148,7 @@ mod tests {
         disk.corrupt(Path::new(PATH), |bytes| bytes.truncate(5)).unwrap();
         assert!(start(&disk, true, false));
         disk.corrupt(Path::new(PATH), |bytes| *bytes = br#"{"format":2,"holds_back":false,"new":1}"#.to_vec()).unwrap();
-        let refused = RestraintFile::before_opening(Arc::new(disk.clone()), PATH.into(), true, true).unwrap_err();
+        let refused = VoteGuardFile::before_opening(Arc::new(disk.clone()), PATH.into(), true, true).unwrap_err();
         assert!(refused.to_string().contains("format 2, this muster reads up to 1"), "{refused}");
     }
 }

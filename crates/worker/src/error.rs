@@ -45,7 +45,7 @@ pub enum WorkerError {
     },
     /// Leftovers of an earlier session cannot be settled: some of its processes may still run.
     #[error("cannot clean up after an earlier session of this worker: {0}")]
-    LeftOver(crate::recover::RecoverError),
+    LeftOver(crate::recovery::spool_reader::RecoverError),
     /// The worker was killed, and its messenger could not report that.
     #[error("cannot report the end of session {session}, so its leases will expire: {why}")]
     Farewell {

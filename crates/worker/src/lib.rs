@@ -8,33 +8,17 @@
 //! A process can empty its environment and leave both its process group *and* its session. It is found while its keeper
 //! lives. After that, it is found only if the kernel allowed the keeper a control group.
 
-mod cgroup;
-mod clock;
 mod error;
-mod farewell;
 mod frames;
-mod gpus;
-mod handle;
-mod identity;
 mod keeper;
-mod keeper_client;
-mod left_over;
-mod leftovers;
 pub mod limits;
 mod main_loop;
 mod metrics;
-mod neighbour;
-mod oom;
-mod outputs;
-mod procfs;
-mod recover;
+mod recovery;
 mod report;
-mod resources;
-mod retention;
 mod session;
-mod signals;
 mod spool;
-mod uplink;
+mod system;
 mod workspace;
 
 use std::ffi::OsString;
@@ -45,15 +29,15 @@ use tokio::sync::oneshot;
 use tonic::metadata::{Ascii, MetadataValue};
 
 pub use error::WorkerError;
-pub use farewell::{Messenger, deliver};
-pub use gpus::Gpus;
-pub use identity::{Liveness, identity_of, is_of_another_boot, own_identity, process_is_alive};
 pub use keeper::keeper_main;
 pub use main_loop::run;
-pub use neighbour::recover_neighbour;
-pub use recover::{RecoverError, SpoolRecovery, discard_spool, recover_spool};
-pub use resources::{Detected, detect};
+pub use recovery::farewell::{Messenger, deliver};
+pub use recovery::local_spool::recover_neighbour;
+pub use recovery::spool_reader::{RecoverError, SpoolRecovery, discard_spool, recover_spool};
 pub use spool::SpoolError;
+pub use system::gpus::Gpus;
+pub use system::process_identity::{Liveness, identity_of, is_of_another_boot, own_identity, process_is_alive};
+pub use system::resources::{Detected, detect};
 
 /// Configuration of a worker.
 #[derive(Clone, Debug)]

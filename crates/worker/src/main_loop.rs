@@ -13,16 +13,19 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
+use crate::Control;
+use crate::WorkerConfig;
 use crate::error::WorkerError;
-use crate::identity::own_identity;
-use crate::left_over::LeftOvers;
 use crate::limits::{KEPT_LOOK_MS, LEAVE_MS_MAX, SHUTDOWN_MS_MAX, SLOTS_MAX};
+use crate::recovery::farewell;
+use crate::recovery::unreported::LeftOvers;
 use crate::report::Composed;
+use crate::session::uplink::{LinkEvent, Uplink};
 use crate::session::{End, Session};
-use crate::uplink::{LinkEvent, Uplink};
+use crate::system::clock;
+use crate::system::process_identity::own_identity;
 use crate::workspace::SharedWorkspaces;
 use crate::workspace::held::Settled;
-use crate::{Control, WorkerConfig, clock, farewell};
 
 /// Everything that can happen to a worker.
 enum Event {

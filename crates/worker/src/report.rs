@@ -12,7 +12,8 @@ use muster_frameworks::printable;
 use muster_proto::limits::{MESSAGE_TEXT_BYTES_MAX, OUTPUT_HEAD_BYTES_MAX, OUTPUT_TAIL_BYTES_MAX};
 use muster_proto::v1::{AttemptReport, KeeperExited, Outcome, StopCause};
 
-use crate::{metrics, signals};
+use crate::metrics;
+use crate::system::signals;
 
 /// Exit code of shells for a program that does not exist.
 const EXIT_NOT_FOUND: i32 = 127;

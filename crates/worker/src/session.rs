@@ -18,24 +18,33 @@ use tokio::task::JoinHandle;
 
 use muster_frameworks::{BATCH_PLUGIN, LIST_WORD, pytest};
 
+use crate::Control;
+use crate::WorkerConfig;
 use crate::error::WorkerError;
 use crate::keeper::Options;
-use crate::keeper_client::{KeeperClient, Learned};
-use crate::left_over::LeftOvers;
-use crate::leftovers::{self, Marks};
 use crate::limits::{KEEPER_DEATHS_MAX, KEEPER_KILLED_MS_MAX, OUTPUT_BYTES_MAX};
-use crate::outputs::OutputReads;
+use crate::recovery::kill_processes::{self, Marks};
+use crate::recovery::spool_reader;
+use crate::recovery::unreported::LeftOvers;
 use crate::report::{self, Composed};
-use crate::retention::Keep;
-use crate::uplink::Uplink;
+use crate::session::keeper_client::{KeeperClient, Learned};
+use crate::session::outputs::OutputReads;
+use crate::session::retention::Keep;
+use crate::session::uplink::Uplink;
+use crate::spool;
+use crate::system::cgroup;
+use crate::system::clock;
 use crate::workspace::SharedWorkspaces;
 use crate::workspace::held::Workspaces;
-use crate::{Control, WorkerConfig, cgroup, clock, recover, spool};
 use session_end::Prepared;
 
 mod files;
+pub(crate) mod keeper_client;
 mod leaving;
+pub(crate) mod outputs;
+pub(crate) mod retention;
 mod session_end;
+pub(crate) mod uplink;
 
 /// Reason for the end of a session.
 #[derive(Debug)]
@@ -407,8 +416,9 @@ impl<'a> Session<'a> {
         let wait = Duration::from_millis(KEEPER_KILLED_MS_MAX);
         let spool = self.config.data.spool(session);
         let cookie = self.cookie;
-        let kill =
-            move || Ok::<u32, io::Error>(leftovers::kill(marks, wait)? + cgroup::kill(&spool, cookie, None, wait)?);
+        let kill = move || {
+            Ok::<u32, io::Error>(kill_processes::kill(marks, wait)? + cgroup::kill(&spool, cookie, None, wait)?)
+        };
         match tokio::task::spawn_blocking(kill).await {
             Ok(Ok(killed)) => tracing::info!("killed {killed} leftover processes of the keeper"),
             Ok(Err(error)) => tracing::error!("some leftover processes of the keeper still run: {error}"),
@@ -466,7 +476,7 @@ impl<'a> Session<'a> {
             }
         }
         if let Some(session) = self.agent.session().filter(|_| !keep_spool)
-            && let Err(error) = recover::discard_spool(&self.config.data, session)
+            && let Err(error) = spool_reader::discard_spool(&self.config.data, session)
         {
             tracing::warn!("{error}");
         }

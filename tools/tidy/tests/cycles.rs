@@ -8,13 +8,13 @@ use syn::{ItemUse, UseTree};
 
 /// Pairs that exist. Remove a line when its pair is gone, and add none.
 const KNOWN: &[(&str, &str)] = &[
-    ("cli/cmd/bench/load", "cli/cmd/bench/stream"),
+    ("bench/load", "bench/stream"),
     ("client/client", "client/output"),
-    ("coordinator/archiver", "coordinator/main_loop"),
-    ("coordinator/coordinator", "coordinator/serve"),
-    ("coordinator/forward", "coordinator/shared"),
-    ("coordinator/leader_change", "coordinator/main_loop"),
-    ("coordinator/main_loop", "coordinator/worker_sessions/phases"),
+    ("coordinator/leader/archiver", "coordinator/leader/main_loop"),
+    ("coordinator/coordinator", "coordinator/net/serve"),
+    ("coordinator/net/forward", "coordinator/shared"),
+    ("coordinator/leader/leader_change", "coordinator/leader/main_loop"),
+    ("coordinator/leader/main_loop", "coordinator/leader/worker_sessions/phases"),
     ("raft/peer/handshake", "raft/peer/kept"),
     ("raft/peer/handshake", "raft/peer/link"),
     ("raft/peer/handshake", "raft/peer/vote_guard"),

@@ -16,8 +16,24 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("runner", &["frameworks"]),
     ("worker", &["core", "proto", "input", "frameworks", "machine"]),
     ("client", &["proto", "identity"]),
-    ("cli", &["proto", "input", "core", "raft", "coordinator", "worker", "frameworks", "runner", "client", "identity"]),
-    ("sim", &["proto", "core", "raft", "coordinator", "worker", "frameworks", "client"]),
+    ("bench", &["proto", "core", "client"]),
+    (
+        "cli",
+        &[
+            "bench",
+            "proto",
+            "input",
+            "core",
+            "raft",
+            "coordinator",
+            "worker",
+            "frameworks",
+            "runner",
+            "client",
+            "identity",
+        ],
+    ),
+    ("sim", &["proto", "core"]),
     ("tidy", &[]),
 ];
 

@@ -155,7 +155,7 @@ pub(crate) enum Command {
     /// Run a cluster of real processes on this machine
     Cluster(local_cluster::ClusterArgs),
     /// Measure muster on this machine
-    Bench(crate::cmd::bench::BenchArgs),
+    Bench(muster_bench::BenchArgs),
     /// Print a completion script for a shell
     Completions(CompletionsArgs),
     /// Write man pages into a directory

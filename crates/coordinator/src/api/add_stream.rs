@@ -9,9 +9,9 @@ use muster_proto::v1::AddTasksReply;
 use tonic::{Request, Status, Streaming};
 
 use super::add_tasks;
+use crate::auth::tenant::{Sight, Tenant};
 use crate::limits::{ADD_STREAMS_MAX, ADDS_IN_FLIGHT_MAX};
 use crate::shared::Shared;
-use crate::tenant::{Sight, Tenant};
 use muster_proto::v1::AddTasks;
 
 /// Stream of replies that a client receives.

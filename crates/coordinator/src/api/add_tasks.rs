@@ -6,7 +6,7 @@ use muster_proto::v1::{AddTasks, AddTasksReply};
 use tonic::Status;
 
 use super::Decision;
-use crate::methods::Weight;
+use crate::api::methods::Weight;
 use crate::shared::{Shared, Submitted};
 
 pub(crate) async fn call(shared: &Shared, request: AddTasks) -> Result<AddTasksReply, Status> {

@@ -3,9 +3,9 @@
 use muster_proto::v1::{WhyReply, WhyRequest};
 use tonic::Status;
 
+use crate::auth::tenant::Sight;
 use crate::query;
 use crate::shared::Shared;
-use crate::tenant::Sight;
 
 pub(crate) async fn call(shared: &Shared, request: &WhyRequest, sight: Sight<'_>) -> Result<WhyReply, Status> {
     let answer = shared.read(|state| {

@@ -4,9 +4,9 @@ use muster_core::view;
 use muster_proto::v1::{GetRunRequest, RunSummary};
 use tonic::Status;
 
+use crate::auth::tenant::Sight;
 use crate::query::{self, QueryError};
 use crate::shared::Shared;
-use crate::tenant::Sight;
 
 pub(crate) fn call(shared: &Shared, request: &GetRunRequest, sight: Sight<'_>) -> Result<RunSummary, Status> {
     let summary = shared.read(|state| {

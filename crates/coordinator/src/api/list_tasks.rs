@@ -3,9 +3,9 @@
 use muster_proto::v1::{ListTasksReply, ListTasksRequest};
 use tonic::Status;
 
+use crate::auth::tenant::Sight;
 use crate::query;
 use crate::shared::Shared;
-use crate::tenant::Sight;
 
 pub(crate) async fn call(
     shared: &Shared,

@@ -8,9 +8,9 @@ use muster_proto::v1::{OpenRun, OpenRunReply};
 use tonic::Status;
 
 use super::Decision;
+use crate::auth::tenant::Tenant;
 use crate::limits::RUN_OPTIONS_BYTES_MAX;
 use crate::shared::Shared;
-use crate::tenant::Tenant;
 
 pub(crate) async fn call(shared: &Shared, request: OpenRun, tenant: Option<Tenant>) -> Result<OpenRunReply, Status> {
     let whose = tenant.as_ref().map_or(LOCAL_TENANT, |tenant| &tenant.name);

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use muster_proto::v1::OutputRequest;
 use tonic::Status;
 
+use crate::auth::tenant::Sight;
 use crate::output::{self, OutputStream};
 use crate::query;
 use crate::shared::Shared;
-use crate::tenant::Sight;
 
 pub(crate) async fn call(
     shared: &Arc<Shared>,

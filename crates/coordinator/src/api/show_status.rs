@@ -5,7 +5,7 @@ use muster_core::view;
 use muster_proto::v1::StatusReply;
 use tonic::Status;
 
-use crate::certificate;
+use crate::auth::certificate;
 use crate::shared::Shared;
 
 pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {

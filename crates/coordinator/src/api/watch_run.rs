@@ -5,9 +5,9 @@ use std::sync::Arc;
 use muster_proto::v1::WatchRequest;
 use tonic::Status;
 
+use crate::auth::tenant::Sight;
 use crate::query;
 use crate::shared::Shared;
-use crate::tenant::Sight;
 use crate::watch::{self, WatchStream};
 
 pub(crate) async fn call(shared: &Arc<Shared>, request: WatchRequest, sight: Sight<'_>) -> Result<WatchStream, Status> {

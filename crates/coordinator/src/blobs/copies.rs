@@ -19,8 +19,8 @@ use super::store::BlobStore;
 use super::stream::{Claim, outgoing, receive};
 use crate::archive::ArchiveSource;
 use crate::consensus::Consensus;
-use crate::forward::{Channels, Forwarder};
 use crate::limits::{BLOB_ASK_MS_MAX, BLOB_COPY_MS_MAX};
+use crate::net::forward::{Channels, Forwarder};
 use crate::stubs::blobs_client::BlobsClient;
 
 /// Blobs of a cluster, as one of its nodes sees them.

@@ -15,10 +15,10 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::maintenance::{collect, row};
 use super::stream::{Claim, outgoing, receive};
+use crate::auth::tenant::Tenant;
 use crate::limits::{BLOB_DOWNLOADS_MAX, BLOB_UPLOADS_MAX};
 use crate::shared::Shared;
 use crate::stubs::blobs_server;
-use crate::tenant::Tenant;
 
 /// See the module's documentation.
 pub(crate) struct BlobsService {

@@ -8,8 +8,8 @@ use tonic::Status;
 
 use super::{Cut, Reader};
 use crate::limits::{OUTPUT_POLL_MS, OUTPUT_WORKER_MS_MAX};
-use crate::output_relay::part;
-use crate::output_request::NoPart;
+use crate::output::relay::part;
+use crate::output::request::NoPart;
 
 impl Reader {
     pub(super) async fn read_remote(&mut self) -> Result<(), Cut> {

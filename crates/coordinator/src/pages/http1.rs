@@ -14,8 +14,8 @@ use tonic::codegen::http::Request;
 use tonic::transport::server::Connected;
 
 use crate::limits::{HTTP1_CONNECTION_MS_MAX, HTTP1_CONNECTIONS_MAX, HTTP1_HEAD_BYTES_MAX};
-use crate::listen::Accepted;
-use crate::places::{Place, Places};
+use crate::net::listen::Accepted;
+use crate::net::places::{Place, Places};
 use crate::shared::Shared;
 
 /// Serves them.

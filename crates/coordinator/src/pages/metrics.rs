@@ -18,7 +18,7 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::metrics::{MetricType, TypedMetric};
 use prometheus_client::registry::Registry;
 
-use crate::certificate;
+use crate::auth::certificate;
 use crate::shared::Shared;
 
 /// Returns all current metrics as text.

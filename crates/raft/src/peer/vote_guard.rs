@@ -24,7 +24,7 @@ use crate::blocking::blocking;
 use crate::failure::Failure;
 use crate::limits::{FORMATION_POLL_MS, QUORUM_LOST_MS};
 use crate::type_config::{LogId, Raft, Vote};
-use crate::vote_guard_file::RestraintFile;
+use crate::vote_guard_file::VoteGuardFile;
 
 /// Tracks whether this node must not vote or stand for election yet.
 #[derive(Debug, Default)]
@@ -81,7 +81,7 @@ impl VoteGuard {
 
 /// Waits until this node has caught up, or until no voter has a longer log. Then records on disk that the node votes
 /// again, and lets it vote.
-pub(crate) async fn watch(me: Arc<LocalNode>, raft: Raft, file: RestraintFile, failure: Failure) {
+pub(crate) async fn watch(me: Arc<LocalNode>, raft: Raft, file: VoteGuardFile, failure: Failure) {
     tokio::select! {
         () = me.restraint.caught_up.notified() => {
             tracing::info!("this node has caught up with the leader: it votes again");

@@ -6,7 +6,7 @@ use muster_proto::v1::{KeeperExited, Outcome, StopCause};
 use rustix::process::Signal;
 
 use crate::limits::OUTPUT_DISK_FREE_BYTES_MIN;
-use crate::oom;
+use crate::system::oom;
 
 /// Baseline for the checks at the end of an attempt.
 pub(crate) struct FailureCauses {

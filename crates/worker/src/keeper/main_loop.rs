@@ -22,11 +22,11 @@ use super::spawn::{Context, failed};
 use super::start_check::{Held, Needs};
 use super::sys::{child_signals, keep_descriptors_to_ourselves, reap};
 use super::{Options, complain};
-use crate::cgroup;
-use crate::clock;
 use crate::limits::{DELIVER_QUEUE_PER_SLOT_MIN, DELIVER_WAIT_MS, WATCH_MS};
-use crate::procfs;
 use crate::spool::{Header, SpoolWriter};
+use crate::system::cgroup;
+use crate::system::clock;
+use crate::system::procfs;
 
 /// A slot, which holds one attempt at a time.
 pub(super) struct Slot {

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use super::complain;
 use super::main_loop::Keeper;
-use crate::cgroup;
+use crate::system::cgroup;
 
 impl Keeper {
     /// Replaces this process by the messenger and does not return, unless no messenger is needed or it cannot start.

@@ -5,7 +5,7 @@
 //! in the one `poll` of its loop: for requests, ends of children, and the next deadline. If its worker was killed, the
 //! keeper ends by becoming the process that reports this ([`messenger`]).
 //!
-//! [`crate::keeper_client`] starts it as the hidden subcommand `muster keeper`, with a socket as standard input.
+//! [`crate::session::keeper_client`] starts it as the hidden subcommand `muster keeper`, with a socket as standard input.
 
 mod attempt;
 mod failure_causes;
@@ -26,8 +26,8 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use crate::gpus::Gpus;
 use crate::limits::{OUTPUT_BYTES_MAX, SLOTS_MAX};
+use crate::system::gpus::Gpus;
 use main_loop::Keeper;
 
 /// Exit code for invalid arguments, which no worker passes.

@@ -12,9 +12,9 @@ use std::os::unix::fs::FileExt;
 use rustix::process::{Pid, Signal};
 
 use super::attempt::Attempt;
-use crate::handle::Handle;
-use crate::leftovers::{COOKIE_KEY, cookie_token};
-use crate::procfs;
+use crate::recovery::kill_processes::{COOKIE_KEY, cookie_token};
+use crate::system::process_handle::Handle;
+use crate::system::procfs;
 
 /// Owner of an orphaned process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

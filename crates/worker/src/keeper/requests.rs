@@ -14,7 +14,7 @@ use super::launch::Launched;
 use super::main_loop::{Keeper, Now};
 use super::spawn::{Context, Failure, Means, spawn};
 use super::sys::c_string;
-use crate::leftovers::cookie_value;
+use crate::recovery::kill_processes::cookie_value;
 
 impl Keeper {
     pub(super) fn request(&mut self, now: Now, request: keeper_request::Kind) -> io::Result<()> {

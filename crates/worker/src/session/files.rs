@@ -8,8 +8,8 @@ use muster_proto::v1::{
 };
 
 use super::Session;
-use crate::clock;
-use crate::leftovers::cookie_value;
+use crate::recovery::kill_processes::cookie_value;
+use crate::system::clock;
 use crate::workspace::Unmade;
 use crate::workspace::held::{Settled, Start};
 

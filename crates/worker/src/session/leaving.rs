@@ -7,7 +7,7 @@ use bytes::Bytes;
 use muster_proto::v1::{Farewell, Messenger, keeper_request};
 
 use super::Session;
-use crate::farewell::MessengerArgs;
+use crate::recovery::farewell::MessengerArgs;
 
 impl Session<'_> {
     /// Returns the worker's own farewell after an orderly end. `None` if a coordinator in the same process knows of the

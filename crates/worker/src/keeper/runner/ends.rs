@@ -13,9 +13,9 @@ use super::super::main_loop::{Keeper, Now};
 use super::process::{Current, Runner};
 use super::templates::printed_to;
 use super::wire::{TestExpectation, TestOutcome, TestResult};
-use crate::clock;
 use crate::limits::{RUNNER_PRINTED_BYTES_MAX, RUNNER_PROPERTIES_BYTES_MAX};
-use crate::signals;
+use crate::system::clock;
+use crate::system::signals;
 use muster_proto::v1::keeper_event;
 
 impl Keeper {

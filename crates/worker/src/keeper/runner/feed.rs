@@ -17,11 +17,11 @@ use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
 use super::process::{Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
 use super::wire::{Item, KeeperMessage, Place, Program};
-use crate::clock;
 use crate::limits::{
     RUNNER_BATCH_ITEM_BYTES_MAX, RUNNER_CONNECT_MS_MAX, RUNNER_DEATHS_IDLE_MAX, RUNNER_HOLD_MS_MAX,
     RUNNER_TOGETHER_ITEM_BYTES_MAX,
 };
+use crate::system::clock;
 
 impl Keeper {
     /// Hands waiting tests to the runners that ask for work.

@@ -9,9 +9,9 @@ use super::super::complain;
 use super::super::main_loop::{Keeper, Now};
 use super::process::{Current, Origin, Runner, Stage};
 use super::wire::{Hello, RunnerMessage, TestOutcome, TestResult};
-use crate::clock;
 use crate::limits::RUNNER_RECONNECT_MS_MAX;
-use crate::procfs;
+use crate::system::clock;
+use crate::system::procfs;
 
 impl Keeper {
     /// Handles all messages from templates and runners.

@@ -19,9 +19,9 @@ use super::super::sys::c_string;
 use super::hub::Hub;
 use super::process::{Origin, PROCESS_TOKEN_BIT, Stage, Template};
 use super::wire::KeeperMessage;
-use crate::clock;
-use crate::leftovers::cookie_value;
 use crate::limits::{RUNNER_STOP_MS_MAX, TEMPLATE_FINISH_MS_MAX};
+use crate::recovery::kill_processes::cookie_value;
+use crate::system::clock;
 
 /// Role of a new process.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -275,7 +275,8 @@ impl Keeper {
         let code = if code == 0 { template.runners_exit_code } else { code };
         let (ending, loading) = (template.ending, template.stage == Stage::Loading);
         let when = if loading { "while it loaded the suite" } else { "unexpectedly" };
-        let how = if signal == 0 { format!("exit code {code}") } else { crate::signals::name(signal).to_owned() };
+        let how =
+            if signal == 0 { format!("exit code {code}") } else { crate::system::signals::name(signal).to_owned() };
         template.stage = Stage::Failed { why: format!("its runner ended {when} ({how})") };
         remove(&directory);
         let ended = RunnersEnded {

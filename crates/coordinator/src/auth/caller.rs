@@ -1,0 +1,18 @@
+//! Identity of a connection, as its certificate or the kernel tells it.
+
+use std::net::SocketAddr;
+
+use muster_identity::Holder;
+
+use crate::auth::local_user::Stranger;
+
+/// Caller at the other end of a connection, as far as the connection itself identifies it.
+#[derive(Clone, Debug, Default)]
+pub struct Caller {
+    /// Holder to whom the certificate was issued.
+    pub certificate: Option<Holder>,
+    /// From where.
+    pub address: Option<SocketAddr>,
+    /// Set if the caller is another user of this machine and only the coordinator's own user is served.
+    pub stranger: Option<Stranger>,
+}

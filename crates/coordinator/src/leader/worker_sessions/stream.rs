@@ -1,0 +1,192 @@
+//! The gRPC side of a worker's stream. One task converts messages to events for the main loop. It waits when the main
+//! loop is behind, which slows the worker down instead of filling memory.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use muster_proto::v1::worker_message::Kind;
+use muster_proto::v1::{Farewell, FetchBlobs, LeftOver, RegisterWorker, WorkerMessage};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::outbox::{Ends, Message, Outbox};
+use super::{WorkerEvent, WorkerInput};
+use crate::auth::guard;
+use crate::blobs::fetch::{Fetched, fetch};
+use crate::leader::event::Event;
+use crate::limits::{BLOB_DOWNLOADS_MAX, CONNECTIONS_MAX, HELLO_MS_MAX, LEFT_OVERS_MAX};
+use crate::shared::Shared;
+use crate::stubs::workers_server::Workers;
+
+/// Service that workers connect to.
+pub(crate) struct WorkersService {
+    shared: Arc<Shared>,
+    connections: Arc<Semaphore>,
+    next_connection: AtomicU64,
+    downloads: Arc<Semaphore>,
+}
+
+impl WorkersService {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        let places = |count| Arc::new(Semaphore::new(count));
+        let (connections, downloads) = (places(CONNECTIONS_MAX), places(BLOB_DOWNLOADS_MAX));
+        Self { shared, connections, next_connection: AtomicU64::new(1), downloads }
+    }
+}
+
+#[tonic::async_trait]
+impl Workers for WorkersService {
+    type SessionStream = ReceiverStream<Message>;
+    type FetchStream = Fetched;
+
+    async fn fetch(&self, request: Request<FetchBlobs>) -> Result<Response<Fetched>, Status> {
+        self.shared.check_open()?;
+        fetch(&self.shared, &self.downloads, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn session(
+        &self,
+        request: Request<Streaming<WorkerMessage>>,
+    ) -> Result<Response<Self::SessionStream>, Status> {
+        self.shared.check_open()?;
+        let full = || Status::resource_exhausted(format!("{CONNECTIONS_MAX} workers are connected: try again later"));
+        let permit = Arc::clone(&self.connections).try_acquire_owned().map_err(|_| full())?;
+        let (outbox, ends) = Outbox::new();
+        let connection = self.next_connection.fetch_add(1, Ordering::Relaxed);
+        let certified = guard::certified_worker(request.metadata());
+        let reader = Reader {
+            connection,
+            certified,
+            inbound: request.into_inner(),
+            inbox: self.shared.urgent(),
+            alive: ends.alive,
+            _permit: permit,
+        };
+        tokio::spawn(reader.run(outbox));
+        Ok(Response::new(ReceiverStream::new(ends.messages)))
+    }
+}
+
+/// Opening message of a stream: a hello or a farewell.
+enum First {
+    /// Registers a session, or a new stream of an existing session.
+    Hello(RegisterWorker),
+    /// Ends a session.
+    Farewell(Farewell),
+}
+
+struct Reader {
+    connection: u64,
+    /// Name of the worker to which the certificate was issued.
+    certified: Option<String>,
+    inbound: Streaming<WorkerMessage>,
+    inbox: mpsc::Sender<Event>,
+    alive: watch::Sender<()>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Reader {
+    async fn run(mut self, outbox: Outbox) {
+        let connection = self.connection;
+        let (left, first) = match self.hello().await {
+            Ok(hello) => hello,
+            Err(status) => return outbox.fail(status),
+        };
+        let event = match first {
+            First::Hello(hello) => WorkerEvent::Opened { connection, left, hello, outbox },
+            First::Farewell(farewell) => WorkerEvent::Farewell { left, farewell, outbox },
+        };
+        let mut opened = self.bring(event).await;
+        while opened {
+            let Some(said) = self.next().await else { break };
+            opened = self.bring(WorkerEvent::WorkerInput { connection, said }).await;
+        }
+        self.bring(WorkerEvent::Closed { connection }).await;
+    }
+
+    /// Sends an event to the main loop. Returns false if the coordinator has ended.
+    async fn bring(&self, event: WorkerEvent) -> bool {
+        self.inbox.send(Event::Worker(event)).await.is_ok()
+    }
+
+    /// Waits for the hello or farewell. Also returns the reports that came before it.
+    async fn hello(&mut self) -> Result<(Vec<LeftOver>, First), Status> {
+        let late = |_| Status::deadline_exceeded(format!("no hello within {HELLO_MS_MAX} ms"));
+        tokio::time::timeout(Duration::from_millis(HELLO_MS_MAX), self.first_messages()).await.map_err(late)?
+    }
+
+    async fn first_messages(&mut self) -> Result<(Vec<LeftOver>, First), Status> {
+        let mut left = Vec::new();
+        loop {
+            match self.inbound.message().await?.and_then(|message| message.kind) {
+                Some(Kind::Hello(hello)) => {
+                    self.check_name(&hello.name)?;
+                    let certified = self.certified.is_some();
+                    return Ok((left, First::Hello(RegisterWorker { certified, ..hello })));
+                }
+                Some(Kind::Farewell(said)) => {
+                    return self.check_name(&said.worker).map(|()| (left, First::Farewell(said)));
+                }
+                Some(Kind::LeftOver(more)) if left.len() < LEFT_OVERS_MAX => left.push(more),
+                Some(Kind::LeftOver(_)) => {
+                    let text = format!("more than {LEFT_OVERS_MAX} messages about earlier sessions");
+                    return Err(Status::resource_exhausted(text));
+                }
+                Some(_) => return Err(Status::invalid_argument("the first message of a session must be its hello")),
+                None => return Err(Status::invalid_argument("the session ended before its hello")),
+            }
+        }
+    }
+
+    /// Checks that the worker uses its certified name. Otherwise it could end another worker's session, and report in
+    /// its place.
+    fn check_name(&self, says: &str) -> Result<(), Status> {
+        match self.certified.as_ref().filter(|certified| *certified != says) {
+            None => Ok(()),
+            Some(certified) => Err(Status::permission_denied(format!(
+                "a worker claims to be {says:?}, but has the certificate of worker {certified:?}: start it with \
+                 --name {certified}, or with its own certificate (muster certs issue NAME --role worker)"
+            ))),
+        }
+    }
+
+    /// Returns the next message that this version understands. Returns `None` when either side has ended the stream.
+    async fn next(&mut self) -> Option<WorkerInput> {
+        loop {
+            let message = tokio::select! {
+                () = self.alive.closed() => return None,
+                message = self.inbound.message() => message,
+            };
+            let kind = match message {
+                Ok(Some(message)) => message.kind,
+                Ok(None) => return None,
+                Err(status) => {
+                    tracing::debug!(connection = self.connection, %status, "a worker's stream broke");
+                    return None;
+                }
+            };
+            match kind {
+                Some(Kind::Heartbeat(heartbeat)) => return Some(WorkerInput::Heartbeat(heartbeat.seq)),
+                Some(Kind::Reports(reports)) => return Some(WorkerInput::Reports(reports)),
+                Some(Kind::Started(started)) => return Some(WorkerInput::Started(started.tokens)),
+                Some(Kind::Credits(credits)) => return Some(WorkerInput::Credits(credits.leases)),
+                Some(Kind::OutputPart(part)) => return Some(WorkerInput::OutputPart(part)),
+                Some(Kind::Hello(_) | Kind::LeftOver(_) | Kind::Farewell(_)) => {
+                    tracing::warn!(connection = self.connection, "a worker sent a second hello: closed its stream");
+                    return None;
+                }
+                // A newer worker may send messages that this version does not know, and therefore does not need.
+                None => {}
+            }
+        }
+    }
+}
+
+impl Ends {
+    #[cfg(test)]
+    pub(crate) fn received(&mut self) -> Vec<Message> {
+        std::iter::from_fn(|| self.messages.try_recv().ok()).collect()
+    }
+}
