@@ -14,9 +14,9 @@ use crate::blobs::maintenance::maintain;
 use crate::comparison::{self, compare};
 use crate::config::{Config, LocalRecovery};
 use crate::consensus::Consensus;
-use crate::leader::event::Event;
+use crate::leader::MainLoop;
+use crate::leader::event::{Event, Sources};
 use crate::leader::host_restart::{RecoverError, recover};
-use crate::leader::main_loop::{MainLoop, Sources};
 use crate::limits::INBOX_EVENTS_MAX;
 use crate::net::serve::GrpcService;
 use crate::shared::{Inboxes, Shared};
@@ -60,16 +60,15 @@ pub async fn start(
     let (inbox, events) = mpsc::channel(INBOX_EVENTS_MAX);
     let (urgent, urgent_events) = mpsc::channel(INBOX_EVENTS_MAX);
     let tick = config.tick();
-    let mut last_entry_at = config.clock.monotonic();
     let shared = Arc::new(Shared::new(Arc::clone(&consensus), config, Inboxes { inbox, urgent }));
     let leadership = consensus.leadership().next().await.ok_or(StartError::NoConsensus)?;
     let leads = leadership.is_leader;
     shared.set_leadership(leadership);
     if leads {
-        recover(&shared, &recovery, &mut last_entry_at).await?;
+        recover(&shared, &recovery).await?;
     }
     let sources = Sources::new(consensus.as_ref(), events, urgent_events, tick);
-    let main_loop = MainLoop::new(Arc::clone(&shared), recovery, last_entry_at);
+    let main_loop = MainLoop::new(Arc::clone(&shared), recovery);
     let main_loop = tokio::spawn(main_loop.run(sources));
     tokio::spawn(maintain(Arc::clone(&shared)));
     tokio::spawn(compare(Arc::clone(&shared)));

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use muster_core::leader::limits as leader;
 use muster_core::limits as core;
 use muster_proto::limits as wire;
 use muster_raft::limits as raft;
@@ -11,19 +12,9 @@ use muster_raft::limits as raft;
 pub const INBOX_EVENTS_MAX: usize = 4_096;
 /// Maximum number of events that the main loop handles before it checks its other sources.
 pub const INBOX_BATCH_EVENTS_MAX: usize = 1_024;
-/// Maximum number of client commands that wait for the log. Further ones are refused and may be retried. Reports are
-/// never refused.
-pub const PENDING_COMMANDS_MAX: usize = 8_192;
-/// Maximum total size of client commands that wait for the log.
-pub const PENDING_BYTES_MAX: usize = 64 << 20;
-/// Size from which an entry gets no further command.
-pub const ENTRY_BYTES_MAX: usize = 2 << 20;
 /// Maximum size of a run's encoded options, most of which is its environment. They are sent with summaries and first
 /// leases.
 pub const RUN_OPTIONS_BYTES_MAX: usize = 1 << 20;
-/// Size from which an entry gets no further client command while this node is busy. Reports of workers must not wait
-/// long behind them.
-pub const ENTRY_CALLERS_BYTES_BUSY_MAX: usize = 128 << 10;
 /// Maximum number of submissions that are being read or wait for their reply. Further ones are refused and may be
 /// retried.
 pub const SUBMISSIONS_UNDER_WAY_MAX: usize = 1_024;
@@ -49,14 +40,6 @@ pub const RESULT_BYTES: u64 = 512;
 pub const TASKS_AHEAD: u64 = 4;
 /// Factor by which a busy node sends progress and growing outputs less often.
 pub const BUSY_PACE: u32 = 10;
-/// Maximum number of commands in one entry.
-pub const ENTRY_COMMANDS_MAX: usize = 4_096;
-/// Maximum number of entries that are proposed but not yet applied. While one is applied, the next one is being written
-/// to the disks.
-pub const ENTRIES_IN_FLIGHT_MAX: usize = 2;
-/// Commands of clients wait while an entry is in flight, until together they have this size in bytes. Even a small
-/// entry costs all nodes an fsync and several thread switches.
-pub const ENTRY_COMPANY_BYTES: usize = 32 << 10;
 
 /// Maximum number of accepted connections that wait for the server.
 pub const ACCEPTED_MAX: usize = 128;
@@ -95,17 +78,6 @@ pub const CHANNELS_MAX: usize = 16;
 pub const CONNECTIONS_MAX: usize = core::SESSIONS_MAX;
 /// Maximum number of messages on their way to one worker. A worker that accepts none is disconnected and may reconnect.
 pub const SESSION_OUTBOX_MESSAGES_MAX: usize = 1_024;
-/// Maximum number of messages that a worker may send before its registration is durable.
-pub const EARLY_MESSAGES_MAX: usize = 16;
-/// Maximum number of report batches of one stream that wait for the log. A worker that sends more is disconnected.
-pub const REPORTS_IN_FLIGHT_MAX: u32 = 16;
-/// Maximum size of the encoded leases in one message.
-pub const LEASES_MESSAGE_BYTES_MAX: usize = 1 << 20;
-/// Maximum number of runs whose directory and environment a session is known to have. For older runs, they are sent
-/// again.
-pub const CONTEXTS_TOLD_MAX: usize = 512;
-/// Maximum number of ended runs that are reported to a reconnecting worker, newest first.
-pub const RUNS_ENDED_TOLD_MAX: usize = 1_024;
 /// Maximum time for a new stream to send its hello, in milliseconds.
 pub const HELLO_MS_MAX: u64 = 10_000;
 /// Maximum number of messages about earlier sessions that a worker may send before its hello.
@@ -238,17 +210,15 @@ const _: () = {
     assert!(BLOB_COPY_MS_MAX < wire::BLOB_UNUSED_MS_MIN && wire::BLOB_UNUSED_MS_MIN <= BLOBS_KEPT_MS);
     assert!(BLOBS_TENDED_MS < BLOBS_KEPT_MS && BLOB_STALL_MS_MAX < BLOB_COPY_MS_MAX);
     assert!(
-        ENTRY_BYTES_MAX + wire::MESSAGE_BYTES_MAX < raft::ENTRY_BYTES_MAX,
+        leader::ENTRY_BYTES_MAX + wire::MESSAGE_BYTES_MAX < raft::ENTRY_BYTES_MAX,
         "there is always room for one more command"
     );
-    assert!(ENTRY_BYTES_MAX < PENDING_BYTES_MAX && ENTRY_COMMANDS_MAX <= PENDING_COMMANDS_MAX);
-    assert!(ENTRY_COMPANY_BYTES < ENTRY_CALLERS_BYTES_BUSY_MAX && ENTRY_CALLERS_BYTES_BUSY_MAX < ENTRY_BYTES_MAX);
     assert!(SUBMISSION_BYTES_UNDER_WAY_MAX >= wire::MESSAGE_BYTES_MAX);
     assert!(PUSHBACK_MS_BUSY <= PUSHBACK_MS_OVERLOADED && PUSHBACK_MS_OVERLOADED <= PUSHBACK_MS_FULL);
     assert!(INBOX_BATCH_EVENTS_MAX <= INBOX_EVENTS_MAX);
     assert!(SESSION_OUTBOX_MESSAGES_MAX * 4 >= core::SESSION_LEASES_MAX as usize);
-    assert!(LEASES_MESSAGE_BYTES_MAX + wire::TASK_SPEC_BYTES_MAX < wire::MESSAGE_BYTES_MAX);
-    assert!(LEASES_MESSAGE_BYTES_MAX + RUN_OPTIONS_BYTES_MAX < wire::MESSAGE_BYTES_MAX);
+    assert!(leader::LEASES_MESSAGE_BYTES_MAX + wire::TASK_SPEC_BYTES_MAX < wire::MESSAGE_BYTES_MAX);
+    assert!(leader::LEASES_MESSAGE_BYTES_MAX + RUN_OPTIONS_BYTES_MAX < wire::MESSAGE_BYTES_MAX);
     assert!(PAGE_BYTES_MAX + ROW_BYTES_MAX + wire::TASK_SPEC_BYTES_MAX < wire::MESSAGE_BYTES_MAX);
     assert!(wire::OUTPUT_HEAD_BYTES_MAX + wire::OUTPUT_TAIL_BYTES_MAX < ROW_BYTES_MAX / 4);
     assert!(wire::DETAIL_FILE_BYTES_MAX + wire::PROPERTIES_BYTES_MAX < ROW_BYTES_MAX / 4);
@@ -256,7 +226,10 @@ const _: () = {
     assert!(ARCHIVE_BLOCK_BYTES_MAX + ROW_BYTES_MAX + wire::TASK_SPEC_BYTES_MAX < ARCHIVE_BLOCK_DECODED_BYTES_MAX);
     assert!(ARCHIVE_ORDER_ENTRIES_MAX * 5 < ARCHIVE_BLOCK_DECODED_BYTES_MAX);
     assert!(ARCHIVE_PAGE_TASKS_MAX as usize <= ARCHIVE_BLOCK_TASKS_MAX);
-    assert!(RUNS_ENDED_TOLD_MAX >= CONTEXTS_TOLD_MAX && RUNS_ENDED_TOLD_MAX * 10 < wire::MESSAGE_BYTES_MAX);
+    assert!(
+        leader::RUNS_ENDED_TOLD_MAX >= leader::CONTEXTS_TOLD_MAX
+            && leader::RUNS_ENDED_TOLD_MAX * 10 < wire::MESSAGE_BYTES_MAX
+    );
     assert!(OUTPUT_POLL_MS < OUTPUT_WORKER_MS_MAX && OUTPUT_PART_MS_MAX < WATCH_STALL_MS_MAX);
     assert!(wire::OUTPUT_CHUNK_BYTES_MAX * wire::OUTPUT_READS_MAX < wire::MESSAGE_BYTES_MAX);
     assert!(TICKS_PER_HEARTBEAT >= 2, "an exited process is noticed well before the next heartbeat");

@@ -16,7 +16,7 @@ use crate::checksums::Checksums;
 use crate::config::Config;
 use crate::consensus::{Consensus, Leadership};
 use crate::leader::event::Event;
-use crate::leader::worker_sessions::present::ConnectedSessions;
+use crate::leader::present::ConnectedSessions;
 use crate::limits::{ADD_STREAMS_MAX, HTTP1_CONNECTIONS_MAX, OUTPUT_STREAMS_MAX, WATCHES_MAX};
 use crate::net::admission::Admission;
 use crate::net::forward::{self, Forwarder};

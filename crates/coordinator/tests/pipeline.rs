@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use common::{Host, open, tasks};
-use muster_coordinator::limits::{ADDS_IN_FLIGHT_MAX, ENTRIES_IN_FLIGHT_MAX, ENTRY_COMPANY_BYTES};
+use muster_coordinator::limits::ADDS_IN_FLIGHT_MAX;
+use muster_core::leader::limits::{ENTRIES_IN_FLIGHT_MAX, ENTRY_COMPANY_BYTES};
 use muster_proto::Message;
 use muster_proto::limits::TASK_ITEM_BYTES_MAX;
 use muster_proto::v1::command::Kind;

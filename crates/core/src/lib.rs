@@ -6,7 +6,7 @@
 //! when the resulting `grant_leases` command is applied.
 //!
 //! [`agent`] is the worker's half of the lease protocol in the same style: inputs in, actions out. [`leader`] is the
-//! leader's soft state: who has been silent for too long.
+//! leader's half.
 
 pub mod agent;
 mod apply;

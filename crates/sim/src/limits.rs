@@ -11,8 +11,6 @@ pub const SECOND: u64 = 1_000 * MS;
 
 /// Maximum number of events of one seed. A world that needs more does not come to rest.
 pub const SEED_EVENTS_MAX: u64 = 2_000_000;
-/// Number of queued commands above which the leader removes those whose clients no longer wait.
-pub const CROWD: usize = 16;
 /// Number of coordinators that take turns as leader.
 pub const NODES: usize = 3;
 /// Maximum drift of a clock that is within bounds, in both directions, in parts per million.

@@ -98,8 +98,8 @@ pub(crate) struct LogKnobs {
     pub(crate) pipeline: usize,
     /// Maximum number of commands in an entry.
     pub(crate) batch: u64,
-    /// Maximum number of plans in flight at once. Each plan is made from a state that does not include the others.
-    pub(crate) plans: u32,
+    /// Chance of an extra plan that ignores the entries in flight, in thousandths. Applying it must check it.
+    pub(crate) stale_plan_pm: u64,
     /// Number of entries after which a replica is restored from a snapshot.
     pub(crate) restore_entries: u64,
     /// Share of entries in flight that survive the failure of their leader, in a thousand.
@@ -267,7 +267,7 @@ fn draw_log(rng: &mut Rng) -> LogKnobs {
         commit_us: (100, slowest_us),
         pipeline: rng.between((1, 4)) as usize,
         batch: rng.between((1, 32)),
-        plans: if rng.chance(400) { rng.between((2, 3)) as u32 } else { 1 },
+        stale_plan_pm: if rng.chance(400) { rng.between((100, 400)) } else { 0 },
         restore_entries: rng.between((20, 200)),
         survive_pm: rng.below(1_001),
     }

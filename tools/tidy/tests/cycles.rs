@@ -10,11 +10,8 @@ use syn::{ItemUse, UseTree};
 const KNOWN: &[(&str, &str)] = &[
     ("bench/load", "bench/stream"),
     ("client/client", "client/output"),
-    ("coordinator/leader/archiver", "coordinator/leader/main_loop"),
     ("coordinator/coordinator", "coordinator/net/serve"),
     ("coordinator/net/forward", "coordinator/shared"),
-    ("coordinator/leader/leader_change", "coordinator/leader/main_loop"),
-    ("coordinator/leader/main_loop", "coordinator/leader/worker_sessions/phases"),
     ("raft/peer/handshake", "raft/peer/kept"),
     ("raft/peer/handshake", "raft/peer/link"),
     ("raft/peer/handshake", "raft/peer/vote_guard"),

@@ -11,10 +11,9 @@ use muster_proto::Bytes;
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::{ArchiveRun, NoteKind};
 
+use super::{MainLoop, Sender};
 use crate::archive::write::write_archive;
 use crate::leader::event::Event;
-use crate::leader::main_loop::MainLoop;
-use crate::leader::pending::Origin;
 use crate::limits::ARCHIVE_RETRY_MS;
 use crate::shared::Shared;
 use crate::watch::signals::note;
@@ -129,7 +128,6 @@ impl MainLoop {
         let id = self.shared.read(|state| state.run(run).map(|run| run.id().to_owned()));
         let Some(run_id) = id.filter(|_| self.leadership.is_leader) else { return };
         self.archiver.proposed += 1;
-        let archive = ArchiveRun { run_id: run_id.clone(), digest };
-        self.pending.push(Kind::ArchiveRun(archive), Origin::Archive { run_id });
+        self.leader.submit_first(Kind::ArchiveRun(ArchiveRun { run_id, digest }), Sender::Archiver);
     }
 }

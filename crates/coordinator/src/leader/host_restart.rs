@@ -4,18 +4,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
+use muster_core::leader::finish_attempts;
 use muster_core::{Refusal, Reply};
-use muster_proto::Message;
 use muster_proto::v1::command::Kind;
-use muster_proto::v1::{AttemptReport, Command, FinishAttempts, LogEntry, ProcessIdentity, WorkerLost};
+use muster_proto::v1::{Command, LogEntry, ProcessIdentity, WorkerLost};
 use muster_proto::version::LOG_ENTRY_FORMAT;
 
 use crate::config::LocalRecovery;
 use crate::consensus::ProposeError;
-use crate::leader::worker_sessions::reports::hold_to_limits;
-use crate::limits::ENTRY_BYTES_MAX;
 use crate::shared::Shared;
 
 /// Reason why recovery could not be completed.
@@ -41,18 +38,14 @@ struct GoneSession {
     leases: BTreeMap<u64, u32>,
 }
 
-/// Settles every session whose process has exited. Updates `last_entry_at` with each entry.
-pub(crate) async fn recover(
-    shared: &Shared,
-    recovery: &Arc<dyn LocalRecovery>,
-    last_entry_at: &mut Duration,
-) -> Result<(), RecoverError> {
+/// Settles every session whose process has exited.
+pub(crate) async fn recover(shared: &Shared, recovery: &Arc<dyn LocalRecovery>) -> Result<(), RecoverError> {
     let gone: Vec<_> = shared.read(|state| {
         let sessions = state.sessions();
         sessions.filter_map(|session| gone_session(session, recovery.as_ref())).collect()
     });
     for session in gone {
-        settle(shared, recovery, last_entry_at, session).await?;
+        settle(shared, recovery, session).await?;
     }
     Ok(())
 }
@@ -66,12 +59,7 @@ fn gone_session(session: &muster_core::state::Session, recovery: &dyn LocalRecov
     Some(GoneSession { id: session.id(), worker: session.name().to_owned(), process: process.clone(), leases })
 }
 
-async fn settle(
-    shared: &Shared,
-    recovery: &Arc<dyn LocalRecovery>,
-    last_entry_at: &mut Duration,
-    session: GoneSession,
-) -> Result<(), RecoverError> {
+async fn settle(shared: &Shared, recovery: &Arc<dyn LocalRecovery>, session: GoneSession) -> Result<(), RecoverError> {
     let (reader, id, process) = (Arc::clone(recovery), session.id, session.process.clone());
     let read = tokio::task::spawn_blocking(move || reader.spooled(id, &process)).await;
     let (reports, unreadable) = match read.map_err(|_| RecoverError::Interrupted(id))? {
@@ -83,14 +71,14 @@ async fn settle(
     };
     let mut found = 0;
     for finish in finish_attempts(id, reports) {
-        let reply = propose(shared, last_entry_at, Kind::FinishAttempts(finish)).await?;
+        let reply = propose(shared, Kind::FinishAttempts(finish)).await?;
         if let Reply::AttemptsEnded { accepted, .. } = reply {
             found += accepted;
         }
     }
     let reason = format!("its host process (pid {}) ended", session.process.pid);
     let lost = WorkerLost { session: id, reason, preempted: true, left: false };
-    let reply = propose(shared, last_entry_at, Kind::WorkerLost(lost)).await?;
+    let reply = propose(shared, Kind::WorkerLost(lost)).await?;
     let Reply::AttemptsEnded { accepted: repeated, .. } = reply else { return Ok(()) };
     if found + repeated > 0 || unreadable.is_some() {
         tell(shared, &session, found, repeated, unreadable.as_deref());
@@ -114,14 +102,11 @@ fn tell(shared: &Shared, session: &GoneSession, found: u32, repeated: u32, unrea
     }
 }
 
-async fn propose(shared: &Shared, last_entry_at: &mut Duration, kind: Kind) -> Result<Reply, RecoverError> {
-    let clock = &shared.config.clock;
-    let now = clock.monotonic();
-    let elapsed = now.saturating_sub(std::mem::replace(last_entry_at, now));
+async fn propose(shared: &Shared, kind: Kind) -> Result<Reply, RecoverError> {
     let entry = LogEntry {
         format: LOG_ENTRY_FORMAT,
-        elapsed_us: u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX),
-        wall_ms: clock.wall_ms(),
+        elapsed_us: 0,
+        wall_ms: shared.config.clock.wall_ms(),
         commands: vec![Command { kind: Some(kind) }],
     };
     let (_, applied) = shared.consensus.propose(entry).await?;
@@ -129,40 +114,4 @@ async fn propose(shared: &Shared, last_entry_at: &mut Duration, kind: Kind) -> R
     // archives an ended run when it starts.
     let reply = applied.replies.into_iter().next();
     Ok(reply.unwrap_or(Ok(Reply::Done))?)
-}
-
-/// Shortens reports to their limits, and puts them into commands that fit into an entry.
-pub(crate) fn finish_attempts(session: u64, mut reports: Vec<AttemptReport>) -> Vec<FinishAttempts> {
-    hold_to_limits(&mut reports);
-    let mut commands = Vec::new();
-    let (mut command, mut bytes) = (FinishAttempts { session, reports: Vec::new() }, 0);
-    for report in reports {
-        bytes += report.encoded_len();
-        command.reports.push(report);
-        if bytes >= ENTRY_BYTES_MAX / 2 {
-            commands.push(std::mem::replace(&mut command, FinishAttempts { session, reports: Vec::new() }));
-            bytes = 0;
-        }
-    }
-    if !command.reports.is_empty() {
-        commands.push(command);
-    }
-    commands
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reports_are_split_without_loss() {
-        let output_tail = muster_proto::Bytes::from(vec![b'x'; muster_proto::limits::OUTPUT_TAIL_BYTES_MAX]);
-        let report = |token| AttemptReport { token, output_tail: output_tail.clone(), ..Default::default() };
-        let commands = finish_attempts(3, (0..1_000).map(report).collect());
-        assert!(commands.len() > 3);
-        assert!(commands.iter().all(|command| command.session == 3 && command.encoded_len() < ENTRY_BYTES_MAX));
-        let tokens: Vec<_> = commands.iter().flat_map(|command| &command.reports).map(|report| report.token).collect();
-        assert_eq!(tokens, (0..1_000).collect::<Vec<_>>());
-        assert_eq!(finish_attempts(3, Vec::new()), []);
-    }
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use muster_core::leader::results_missing;
 use muster_proto::v1::{NoteKind, RegisterWorker};
 
+use super::MainLoop;
 use crate::consensus::Leadership;
-use crate::leader::main_loop::MainLoop;
 use crate::watch::signals::note;
 
 /// A change of leaders whose cost is not known yet.

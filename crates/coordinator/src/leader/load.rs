@@ -7,8 +7,8 @@ use muster_core::limits::{RUNS_LIVE_MAX, TASKS_LIVE_MAX};
 use muster_proto::v1::{Ledger, NoteKind};
 use tokio::time::{Duration, Instant};
 
+use super::MainLoop;
 use crate::consensus::ClusterChange;
-use crate::leader::main_loop::MainLoop;
 use crate::limits::{HAND_OVER_MS_MIN, RESULT_BYTES, TASKS_AHEAD};
 use crate::net::admission::words;
 use crate::watch::signals::note;
@@ -16,11 +16,11 @@ use crate::watch::signals::note;
 impl MainLoop {
     /// Reads the gauges and updates the load level. Clients that watch runs are told when an overload begins or ends.
     pub(crate) fn weigh_load(&mut self) {
-        let (gauges, before) = (self.gauges(), self.load.level());
+        let (gauges, before) = (self.gauges(), self.leader.load().level());
         self.shared.counters.set_gauges(gauges);
-        if self.load.observe(&gauges) {
-            self.shared.admission.set_load(&self.load);
-            let (node, level, reason) = (&self.shared.node, self.load.level(), self.load.reason());
+        if self.leader.observe_load(&gauges) {
+            self.shared.admission.set_load(self.leader.load());
+            let (node, level, reason) = (&self.shared.node, self.leader.load().level(), self.leader.load().reason());
             tracing::warn!(?level, reason, "the load level has changed");
             let text = match level {
                 Level::Unspecified | Level::Normal => format!("coordinator {node} has room again"),
@@ -33,9 +33,8 @@ impl MainLoop {
             if before.max(level) >= Level::Overloaded {
                 self.shared.signals.note(None, &note(NoteKind::LevelChanged, text));
             }
-            self.plan_due = true;
         }
-        if self.load.level() == Level::ReadOnly && self.leadership.is_leader {
+        if self.leader.load().level() == Level::ReadOnly && self.leadership.is_leader {
             self.hand_over();
         }
     }
@@ -56,8 +55,9 @@ impl MainLoop {
                 let slots = state.sessions().map(|session| u64::from(session.slots())).sum::<u64>();
                 (runs, state.live_tasks(), waiting, slots)
             });
-            gauges.queue_permille = self.pending.permille();
-            gauges.wait_ms = u64::try_from(self.waits().as_millis()).unwrap_or(u64::MAX);
+            gauges.queue_permille = self.leader.queue_permille();
+            gauges.wait_ms =
+                u64::try_from(self.leader.longest_wait(config.clock.monotonic()).as_millis()).unwrap_or(u64::MAX);
             gauges.state_permille = share(runs, RUNS_LIVE_MAX as u64).max(share(tasks, TASKS_LIVE_MAX));
             runs_go_on = waiting < TASKS_AHEAD * slots && gauges.bears_the_rest_of_runs();
         }

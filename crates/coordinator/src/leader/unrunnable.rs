@@ -7,7 +7,7 @@ use muster_core::limits::REQUIRE_ANOTHER_MS;
 use muster_core::{State, explain};
 use muster_proto::v1::{Note, NoteKind};
 
-use crate::leader::main_loop::MainLoop;
+use super::MainLoop;
 use crate::limits::STRANDED_WORKERS_SHOWN_MAX;
 use crate::watch::signals::note;
 

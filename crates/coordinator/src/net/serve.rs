@@ -30,7 +30,7 @@ use crate::auth::guard;
 use crate::auth::tenant::Tenant;
 use crate::blobs::service::BlobsService;
 use crate::coordinator::Coordinator;
-use crate::leader::worker_sessions::stream::WorkersService;
+use crate::leader::worker_service::WorkersService;
 use crate::limits::{
     FORWARD_PAUSE_MS, FORWARD_WAIT_MS_MAX, KEEPALIVE_ANSWER_MS_MAX, KEEPALIVE_MS, REQUEST_MS_MAX, SHUTDOWN_MS_MAX,
 };

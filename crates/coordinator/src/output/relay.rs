@@ -1,52 +1,19 @@
 //! Reads outputs on other machines. The leader asks the worker that ran the attempt, over the stream of the worker's
 //! session.
 //!
-//! Pending requests belong to the stream ([`Reads`] is a part of its connection), so callers learn at once when the
+//! Pending requests belong to the stream (see [`super::reads`]), so callers learn at once when the
 //! stream ends. Few parts are requested at a time, because they share the stream with heartbeats and reports. Other
 //! requests wait here.
 
-use crate::output::reads::{Reads, tell};
 use crate::output::request::{NoPart, Wanted};
 use std::time::Duration;
 
-use muster_proto::v1::coordinator_message::Kind;
 use muster_proto::v1::{OutputPart, TaskRef};
 use tokio::sync::oneshot;
 
 use crate::leader::event::Event;
-use crate::leader::worker_sessions::Sessions;
 use crate::limits::OUTPUT_PART_MS_MAX;
 use crate::shared::Shared;
-
-impl Sessions {
-    /// Requests a part of an output from its worker.
-    pub(crate) fn read_output(&mut self, wanted: Wanted) {
-        let Some(connection) = self.connection_of(&wanted.worker) else {
-            return tell(wanted.reply, Err(NoPart::Gone));
-        };
-        match connection.and_then(|connection| Some((connection, self.reads(connection)?))) {
-            None => tell(wanted.reply, Err(NoPart::Away)),
-            Some((connection, reads)) => {
-                reads.push(wanted);
-                self.ask_for_parts(connection);
-            }
-        }
-    }
-
-    /// Handles an output part from a worker.
-    pub(crate) fn output_part(&mut self, connection: u64, part: OutputPart) {
-        if let Some(reads) = self.reads(connection) {
-            reads.answered(part);
-        }
-        self.ask_for_parts(connection);
-    }
-
-    fn ask_for_parts(&mut self, connection: u64) {
-        while let Some(question) = self.reads(connection).and_then(Reads::next) {
-            self.send_to(connection, Kind::ReadOutput(question));
-        }
-    }
-}
 
 /// Requests a part of an output from the worker.
 pub(crate) async fn part(
@@ -72,6 +39,7 @@ pub(crate) async fn part(
 mod tests {
     use super::*;
     use crate::limits::OUTPUT_PARTS_WAITING_MAX;
+    use crate::output::reads::Reads;
 
     fn wanted(attempt: u32) -> (Wanted, oneshot::Receiver<Result<OutputPart, NoPart>>) {
         let (reply, answer) = oneshot::channel();

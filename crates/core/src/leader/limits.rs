@@ -38,7 +38,39 @@ pub const STATE_PERMILLE_OVERLOADED: u64 = 950;
 /// Free disk space at which the reserve counts as untouched again, in thousandths of the reserve.
 pub const DISK_PERMILLE_LEFT: u64 = 1_250;
 
+/// Maximum number of client commands that wait for the log. Further ones are refused and may be retried. Reports are
+/// never refused.
+pub const PENDING_COMMANDS_MAX: usize = 8_192;
+/// Maximum total size of client commands that wait for the log.
+pub const PENDING_BYTES_MAX: usize = 64 << 20;
+/// Size from which an entry gets no further command.
+pub const ENTRY_BYTES_MAX: usize = 2 << 20;
+/// Size from which an entry gets no further client command while this node is busy. Reports of workers must not wait
+/// long behind them.
+pub const ENTRY_CALLERS_BYTES_BUSY_MAX: usize = 128 << 10;
+/// Maximum number of commands in one entry.
+pub const ENTRY_COMMANDS_MAX: usize = 4_096;
+/// Maximum number of entries that are proposed but not yet applied. While one is applied, the next one is being written
+/// to the disks.
+pub const ENTRIES_IN_FLIGHT_MAX: usize = 2;
+/// Commands of clients wait while an entry is in flight, until together they have this size in bytes. Even a small
+/// entry costs all nodes an fsync and several thread switches.
+pub const ENTRY_COMPANY_BYTES: usize = 32 << 10;
+/// Maximum number of messages that a worker may send before its registration is durable.
+pub const EARLY_MESSAGES_MAX: usize = 16;
+/// Maximum number of report batches of one stream that wait for the log. A worker that sends more is disconnected.
+pub const REPORTS_IN_FLIGHT_MAX: u32 = 16;
+/// Maximum size of the encoded leases in one message.
+pub const LEASES_MESSAGE_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of runs whose directory and environment a session is known to have. For older runs, they are sent
+/// again.
+pub const CONTEXTS_TOLD_MAX: usize = 512;
+/// Maximum number of ended runs that are reported to a reconnecting worker, newest first.
+pub const RUNS_ENDED_TOLD_MAX: usize = 1_024;
+
 const _: () = {
+    assert!(ENTRY_BYTES_MAX < PENDING_BYTES_MAX && ENTRY_COMMANDS_MAX <= PENDING_COMMANDS_MAX);
+    assert!(ENTRY_COMPANY_BYTES < ENTRY_CALLERS_BYTES_BUSY_MAX && ENTRY_CALLERS_BYTES_BUSY_MAX < ENTRY_BYTES_MAX);
     assert!(MEMORY_PERMILLE_BUSY < MEMORY_PERMILLE_OVERLOADED && MEMORY_PERMILLE_OVERLOADED < 1_000);
     assert!(QUEUE_PERMILLE_BUSY < QUEUE_PERMILLE_OVERLOADED && QUEUE_PERMILLE_OVERLOADED < 1_000);
     assert!(STATE_PERMILLE_BUSY < STATE_PERMILLE_OVERLOADED && STATE_PERMILLE_OVERLOADED < 1_000);

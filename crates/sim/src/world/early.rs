@@ -5,28 +5,25 @@ use muster_core::{LogPosition, State};
 
 use super::World;
 use super::event::Answer;
-use super::leader::Origin;
 
 impl World {
-    /// Answers every client whose command is in flight and has no answer yet.
+    /// Answers the clients of the entry that was just proposed.
     pub(super) fn acknowledge_early(&mut self) {
-        let Some(leader) = &mut self.leader else { return };
-        let of_client = |origin: &Origin| matches!(origin, Origin::Client { .. });
-        if !leader.in_flight.iter().any(|proposal| proposal.origins.iter().any(of_client)) {
+        let Some(leader) = &self.leader else { return };
+        let clients: Vec<_> = leader.core.newest_callers().map(|sender| sender?.client()).collect();
+        if clients.iter().all(Option::is_none) {
             return;
         }
         let records = self.log.state().snapshot_records();
         let mut ahead = State::from_snapshot_records(records).expect("the state can be read from its records");
-        let mut answers = Vec::new();
-        for (index, proposal) in (self.log.index() + 1..).zip(&mut leader.in_flight) {
-            let applied = ahead.apply(LogPosition { term: leader.term, index }, proposal.entry.clone());
-            for (origin, reply) in proposal.origins.iter_mut().zip(applied.replies) {
-                if let Origin::Client { client, ticket } = *origin {
-                    *origin = Origin::Nobody;
-                    answers.push((client, ticket, reply));
-                }
+        let mut replies = Vec::new();
+        for (index, (_, entry)) in (self.log.index() + 1..).zip(&leader.in_flight) {
+            replies = ahead.apply(LogPosition { term: leader.term, index }, entry.clone()).replies;
+        }
+        for (client, reply) in clients.into_iter().zip(replies) {
+            if let Some((client, ticket)) = client {
+                self.answer(client, ticket, Answer::Command(reply));
             }
         }
-        answers.into_iter().for_each(|(client, ticket, reply)| self.answer(client, ticket, Answer::Command(reply)));
     }
 }

@@ -48,11 +48,8 @@ impl World {
     fn explain_what_is_left(&mut self) {
         let state = self.log.state();
         for session in state.sessions() {
-            let wants = self.leader.as_ref().and_then(|leader| leader.channels.get(&session.id()));
-            let wants = wants.map(|channel| channel.credits);
-            let plans = self.leader.as_ref().map(|leader| leader.plans);
-            let line =
-                || format!("left over: {} wants {wants:?}, plans in flight: {plans:?}: {session:?}", session.name());
+            let wants = self.leader.as_ref().and_then(|leader| leader.core.credits().remove(&session.id()));
+            let line = || format!("left over: {} wants {wants:?}: {session:?}", session.name());
             self.trace.line(self.agenda.now_us(), line);
         }
         for run in state.live_runs() {

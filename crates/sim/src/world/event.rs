@@ -83,8 +83,6 @@ pub(crate) enum Event {
     WorkerSeesEnd { conn: u64 },
     /// A try to report that nothing of a session runs any more.
     Farewell(Box<Farewell>),
-    /// A hello that could not be answered is processed again.
-    HelloAgain { conn: u64 },
 
     /// A worker's process starts.
     ProcessStarts { worker: usize, life: u64 },

@@ -2,21 +2,14 @@
 //! the same commands as in `muster-coordinator`.
 
 use muster_core::leader::{Gauges, Level};
-use muster_core::planted::{self, Bug};
 use muster_proto::v1::command::Kind;
 
 use super::World;
-use super::leader::Leader;
+use super::leader::LeaderNode;
 use crate::fact::Fact;
 use crate::limits::{HAND_OVER_PM, PUSHBACK_MS_FULL, PUSHBACK_MS_OVERLOADED};
 
-impl Leader {
-    /// Returns true if new leases are allowed. Without disk space, the rest is needed for the results of running
-    /// attempts.
-    pub(super) fn may_lease(&self) -> bool {
-        self.load.level() != Level::ReadOnly || planted::is(Bug::LeaseWithoutSpace)
-    }
-
+impl LeaderNode {
     /// Returns the time after which a client may repeat a command refused because of the load, in milliseconds. Returns
     /// `None` if the command is not refused.
     pub(super) fn sheds(&self, kind: &Kind) -> Option<u64> {
@@ -27,7 +20,7 @@ impl Leader {
             }
             _ => return None,
         };
-        (self.load.level() > bearable).then_some(pushback_ms)
+        (self.core.load().level() > bearable).then_some(pushback_ms)
     }
 }
 
@@ -37,8 +30,8 @@ impl World {
         let now_us = self.now_us();
         let Some(leader) = &mut self.leader else { return };
         let (until_us, gauges) = self.strains[leader.node];
-        let changed = leader.load.observe(&if now_us < until_us { gauges } else { Gauges::default() });
-        let level = leader.load.level();
+        let changed = leader.core.observe_load(&if now_us < until_us { gauges } else { Gauges::default() });
+        let level = leader.core.load().level();
         if changed {
             self.trace.line(now_us, || format!("the leader is at {level:?}"));
             self.see(&Fact::Level { level });

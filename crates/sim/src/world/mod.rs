@@ -1,11 +1,9 @@
 //! The simulated world: clients, a perfect log with a leader, workers with their keepers, streams between them, and an
 //! adversary. One thread, virtual time, one seed.
 //!
-//! These parts are real: `muster_core::State` on three replicas, `schedule::plan`, `leader::Liveness` and
-//! `leader::Load`, and `agent::Agent` as the worker. These parts are simulated: the network, consensus, the
-//! coordinator's main loop, the worker's main loop and its keeper. In the simulated consensus, entries are committed in
-//! order, and a leader that fails loses the last part of its proposals. The simulated loops must be like the real ones:
-//! small, and with the same order of steps.
+//! These parts are real: `muster_core::State` on three replicas, `leader::Leader` with the scheduler, and `agent::Agent`
+//! as the worker. These parts are simulated: the network, consensus, the worker's main loop and its keeper. In the
+//! simulated consensus, entries are committed in order, and a leader that fails loses the last part of its proposals.
 
 mod adversary;
 mod clients;
@@ -14,11 +12,11 @@ mod ending;
 mod event;
 mod keepers;
 mod leader;
+mod leader_inputs;
 mod load;
 mod log;
 mod pauses;
-mod planning;
-mod sessions;
+mod proposals;
 mod streams;
 mod workers;
 
@@ -39,7 +37,7 @@ use crate::tally::Tally;
 use crate::trace::{Lines, Trace};
 use clients::Client;
 pub(crate) use event::Event;
-use leader::Leader;
+use leader::LeaderNode;
 use log::Log;
 use streams::Streams;
 use workers::Worker;
@@ -62,7 +60,7 @@ pub(crate) struct World {
     judge: Judge,
     observer: Observer,
     log: Log,
-    leader: Option<Leader>,
+    leader: Option<LeaderNode>,
     /// Term of the last leader.
     term: u64,
     node_clocks: Vec<Clock>,
@@ -212,7 +210,6 @@ impl World {
             Event::LeaderSeesEnd { conn } => self.leader_sees_end(conn),
             Event::WorkerSeesEnd { conn } => self.worker_sees_end(conn),
             Event::Farewell(farewell) => self.farewell(*farewell),
-            Event::HelloAgain { conn } => self.hello_again(conn),
             Event::ProcessStarts { worker, life } => self.process_starts(worker, life),
             Event::Dial { worker, life } => self.dial(worker, life),
             Event::Connected { worker, life, conn } => self.connected(worker, life, conn),
@@ -244,8 +241,7 @@ impl World {
             | Event::Archived { .. }
             | Event::ToLeader { .. }
             | Event::LeaderSeesEnd { .. }
-            | Event::Farewell(_)
-            | Event::HelloAgain { .. } => match &mut self.leader {
+            | Event::Farewell(_) => match &mut self.leader {
                 Some(leader) if leader.asleep => leader.inbox.push_back(event),
                 _ => return Some(event),
             },

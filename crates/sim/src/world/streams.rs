@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_proto::v1::{RegisterWorker, coordinator_message, worker_message};
+use muster_proto::v1::{coordinator_message, worker_message};
 
 use super::{Event, World};
 use crate::limits::MS;
@@ -21,8 +21,6 @@ pub(super) struct Stream {
     broken: bool,
     pub(super) leader_done: bool,
     pub(super) worker_done: bool,
-    /// First message of the worker.
-    pub(super) hello: Option<RegisterWorker>,
     /// The session, after the worker was welcomed.
     pub(super) session: Option<u64>,
 }
@@ -76,7 +74,6 @@ impl World {
             broken: false,
             leader_done: false,
             worker_done: false,
-            hello: None,
             session: None,
         };
         self.streams.open.insert(conn, stream);

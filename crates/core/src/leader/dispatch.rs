@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use muster_core::state::Run;
-use muster_core::{State, view};
+use crate::state::Run;
+use crate::{State, view};
 use muster_proto::Message;
 use muster_proto::v1::{CancelMode, Leases, Revoke, TaskRef};
 
-use crate::limits::{CONTEXTS_TOLD_MAX, LEASES_MESSAGE_BYTES_MAX};
+use super::limits::{CONTEXTS_TOLD_MAX, LEASES_MESSAGE_BYTES_MAX};
 
 /// Runs whose directory and environment were already sent on a stream.
 #[derive(Debug, Default)]
-pub(crate) struct SentRuns {
+pub(super) struct SentRuns {
     runs: BTreeSet<u64>,
     in_order: VecDeque<u64>,
     /// Runs up to this one may have been sent on an earlier stream.
@@ -21,7 +21,7 @@ pub(crate) struct SentRuns {
 
 impl SentRuns {
     /// Notes that the worker had a stream before, and may therefore know every existing run.
-    pub(crate) fn comes_back(&mut self, state: &State) {
+    pub(super) fn comes_back(&mut self, state: &State) {
         self.before = state.runs().next_back().map_or(0, Run::key);
     }
 
@@ -38,7 +38,7 @@ impl SentRuns {
     }
 
     /// Forgets that the worker was told of the run. Returns true if the worker may know the run.
-    pub(crate) fn forget(&mut self, run: u64) -> bool {
+    pub(super) fn forget(&mut self, run: u64) -> bool {
         let known = self.runs.remove(&run);
         if known {
             self.in_order.retain(|other| *other != run);
@@ -49,7 +49,7 @@ impl SentRuns {
 
 /// Returns the messages that bring these leases to their session. Leaves out leases that are no longer the current ones
 /// of their tasks.
-pub(crate) fn leases(state: &State, told: &mut SentRuns, granted: &[(u64, TaskRef)]) -> Vec<Leases> {
+pub(super) fn leases(state: &State, told: &mut SentRuns, granted: &[(u64, TaskRef)]) -> Vec<Leases> {
     let mut messages = Vec::new();
     let (mut message, mut bytes) = (Leases::default(), 0);
     for (token, task) in granted {
@@ -74,7 +74,7 @@ pub(crate) fn leases(state: &State, told: &mut SentRuns, granted: &[(u64, TaskRe
 
 /// Returns the revokes that a reconnecting worker may have missed. They recall the leases of cancelled runs. From a
 /// draining worker they also recall all leases that it has not started.
-pub(crate) fn revokes(state: &State, held: &[(u64, TaskRef)], draining: bool) -> Vec<Revoke> {
+pub(super) fn revokes(state: &State, held: &[(u64, TaskRef)], draining: bool) -> Vec<Revoke> {
     let wanted = |mode: CancelMode| {
         let of_mode = |task: &TaskRef| state.run(task.run).and_then(|run| run.cancel()).map(|cancel| cancel.mode);
         let tokens: Vec<_> =

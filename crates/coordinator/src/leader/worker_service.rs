@@ -5,17 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use muster_core::leader::WorkerInput;
 use muster_proto::v1::worker_message::Kind;
 use muster_proto::v1::{Farewell, FetchBlobs, LeftOver, RegisterWorker, WorkerMessage};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::outbox::{Ends, Message, Outbox};
-use super::{WorkerEvent, WorkerInput};
+use super::outbox::{Message, Outbox};
 use crate::auth::guard;
 use crate::blobs::fetch::{Fetched, fetch};
-use crate::leader::event::Event;
+use crate::leader::event::{Event, WorkerEvent};
 use crate::limits::{BLOB_DOWNLOADS_MAX, CONNECTIONS_MAX, HELLO_MS_MAX, LEFT_OVERS_MAX};
 use crate::shared::Shared;
 use crate::stubs::workers_server::Workers;
@@ -89,26 +89,28 @@ struct Reader {
 
 impl Reader {
     async fn run(mut self, outbox: Outbox) {
-        let connection = self.connection;
         let (left, first) = match self.hello().await {
             Ok(hello) => hello,
             Err(status) => return outbox.fail(status),
         };
-        let event = match first {
-            First::Hello(hello) => WorkerEvent::Opened { connection, left, hello, outbox },
-            First::Farewell(farewell) => WorkerEvent::Farewell { left, farewell, outbox },
+        let hello = match first {
+            First::Hello(hello) => hello,
+            First::Farewell(farewell) => {
+                // The main loop closes this stream after its answer, even if the sender has closed its half.
+                self.bring(WorkerEvent::Farewell { left, farewell, outbox }).await;
+                return self.alive.closed().await;
+            }
         };
-        let mut opened = self.bring(event).await;
-        while opened {
-            let Some(said) = self.next().await else { break };
-            opened = self.bring(WorkerEvent::WorkerInput { connection, said }).await;
+        let mut open = self.bring(WorkerEvent::Hello { left, hello, outbox }).await;
+        while open && let Some(event) = self.next().await {
+            open = self.bring(event).await;
         }
-        self.bring(WorkerEvent::Closed { connection }).await;
+        self.bring(WorkerEvent::Closed).await;
     }
 
     /// Sends an event to the main loop. Returns false if the coordinator has ended.
     async fn bring(&self, event: WorkerEvent) -> bool {
-        self.inbox.send(Event::Worker(event)).await.is_ok()
+        self.inbox.send(Event::Worker { stream: self.connection, event }).await.is_ok()
     }
 
     /// Waits for the hello or farewell. Also returns the reports that came before it.
@@ -153,7 +155,7 @@ impl Reader {
     }
 
     /// Returns the next message that this version understands. Returns `None` when either side has ended the stream.
-    async fn next(&mut self) -> Option<WorkerInput> {
+    async fn next(&mut self) -> Option<WorkerEvent> {
         loop {
             let message = tokio::select! {
                 () = self.alive.closed() => return None,
@@ -168,11 +170,13 @@ impl Reader {
                 }
             };
             match kind {
-                Some(Kind::Heartbeat(heartbeat)) => return Some(WorkerInput::Heartbeat(heartbeat.seq)),
-                Some(Kind::Reports(reports)) => return Some(WorkerInput::Reports(reports)),
-                Some(Kind::Started(started)) => return Some(WorkerInput::Started(started.tokens)),
-                Some(Kind::Credits(credits)) => return Some(WorkerInput::Credits(credits.leases)),
-                Some(Kind::OutputPart(part)) => return Some(WorkerInput::OutputPart(part)),
+                Some(Kind::Heartbeat(heartbeat)) => {
+                    return Some(WorkerEvent::Input(WorkerInput::Heartbeat(heartbeat.seq)));
+                }
+                Some(Kind::Reports(reports)) => return Some(WorkerEvent::Input(WorkerInput::Reports(reports))),
+                Some(Kind::Started(started)) => return Some(WorkerEvent::Input(WorkerInput::Started(started.tokens))),
+                Some(Kind::Credits(credits)) => return Some(WorkerEvent::Input(WorkerInput::Credits(credits.leases))),
+                Some(Kind::OutputPart(part)) => return Some(WorkerEvent::OutputPart(part)),
                 Some(Kind::Hello(_) | Kind::LeftOver(_) | Kind::Farewell(_)) => {
                     tracing::warn!(connection = self.connection, "a worker sent a second hello: closed its stream");
                     return None;
@@ -181,12 +185,5 @@ impl Reader {
                 None => {}
             }
         }
-    }
-}
-
-impl Ends {
-    #[cfg(test)]
-    pub(crate) fn received(&mut self) -> Vec<Message> {
-        std::iter::from_fn(|| self.messages.try_recv().ok()).collect()
     }
 }

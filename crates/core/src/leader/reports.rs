@@ -1,14 +1,36 @@
 //! Cuts the reports of workers to the limits of the wire before they go into the log.
 
+use muster_proto::Message;
 use muster_proto::limits::{
     DETAIL_FILE_BYTES_MAX, MESSAGE_TEXT_BYTES_MAX, METRIC_NAME_BYTES_MAX, METRICS_MAX, OUTPUT_HEAD_BYTES_MAX,
     OUTPUT_TAIL_BYTES_MAX, PROPERTIES_BYTES_MAX, PROPERTIES_MAX,
 };
-use muster_proto::v1::{AttemptReport, TestDetail};
+use muster_proto::v1::{AttemptReport, FinishAttempts, TestDetail};
+
+use super::limits::ENTRY_BYTES_MAX;
+
+/// Shortens reports to their limits, and puts them into commands that fit into an entry.
+pub fn finish_attempts(session: u64, mut reports: Vec<AttemptReport>) -> Vec<FinishAttempts> {
+    hold_to_limits(&mut reports);
+    let mut commands = Vec::new();
+    let (mut command, mut bytes) = (FinishAttempts { session, reports: Vec::new() }, 0);
+    for report in reports {
+        bytes += report.encoded_len();
+        command.reports.push(report);
+        if bytes >= ENTRY_BYTES_MAX / 2 {
+            commands.push(std::mem::replace(&mut command, FinishAttempts { session, reports: Vec::new() }));
+            bytes = 0;
+        }
+    }
+    if !command.reports.is_empty() {
+        commands.push(command);
+    }
+    commands
+}
 
 /// Shortens report fields that exceed their limits, so that a worker does not lose its results because of them. Returns
 /// the number of shortened reports.
-pub(crate) fn hold_to_limits(reports: &mut [AttemptReport]) -> usize {
+pub(super) fn hold_to_limits(reports: &mut [AttemptReport]) -> usize {
     reports.iter_mut().filter_map(|report| cut(report).then_some(())).count()
 }
 
@@ -63,8 +85,19 @@ fn cut_text(text: &mut String, bytes_max: usize) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_proto::Message;
     use muster_proto::v1::{KeyValue, Metric};
+
+    #[test]
+    fn reports_are_split_without_loss() {
+        let output_tail = muster_proto::Bytes::from(vec![b'x'; muster_proto::limits::OUTPUT_TAIL_BYTES_MAX]);
+        let report = |token| AttemptReport { token, output_tail: output_tail.clone(), ..Default::default() };
+        let commands = finish_attempts(3, (0..1_000).map(report).collect());
+        assert!(commands.len() > 3);
+        assert!(commands.iter().all(|command| command.session == 3 && command.encoded_len() < ENTRY_BYTES_MAX));
+        let tokens: Vec<_> = commands.iter().flat_map(|command| &command.reports).map(|report| report.token).collect();
+        assert_eq!(tokens, (0..1_000).collect::<Vec<_>>());
+        assert_eq!(finish_attempts(3, Vec::new()), []);
+    }
 
     #[test]
     fn report_within_limits_is_unchanged() {

@@ -21,11 +21,6 @@ impl ConnectedSessions {
         self.0.lock().remove(&session);
     }
 
-    /// Records that no session has a stream.
-    pub(crate) fn all_went(&self) {
-        self.0.lock().clear();
-    }
-
     /// Notes in the rows of sessions whether each session has a stream.
     pub(crate) fn look_for(&self, rows: &mut [WorkerRow]) {
         let present = self.0.lock();

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use muster_core::limits::ENTRY_ELAPSED_US_MAX;
+use crate::limits::ENTRY_ELAPSED_US_MAX;
 
 /// Returns the time until log time must be advanced; zero means now. The state wakes up at `wakeup_ms`, if at all. Its
 /// log time was `log_time_us` after an entry that was made `since_entry` ago.
 ///
 /// An entry advances log time by a bounded step, so a distant wake-up takes several entries.
-pub(crate) fn due_in(wakeup_ms: Option<u64>, log_time_us: u64, since_entry: Duration) -> Option<Duration> {
+pub(super) fn due_in(wakeup_ms: Option<u64>, log_time_us: u64, since_entry: Duration) -> Option<Duration> {
     let missing = Duration::from_micros(wakeup_ms?.saturating_mul(1_000).saturating_sub(log_time_us));
     let step = missing.min(Duration::from_micros(ENTRY_ELAPSED_US_MAX));
     Some(step.saturating_sub(since_entry))

@@ -1,123 +1,48 @@
-//! Carries out the effects of applied entries on the leader: messages to workers, signals to watches, archives. The
-//! effects of an entry are collected first, so that each session gets one message and each watch one signal.
+//! Turns the effects of an applied entry into signals and notes for clients that watch runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use muster_core::state::Run;
 use muster_core::{Effect, State, explain, view};
 use muster_proto::outcome::Class;
-use muster_proto::v1::coordinator_message::Kind;
-use muster_proto::v1::{CircuitState, Note, NoteKind, Outcome, Revoke, TaskRef, TaskRow};
+use muster_proto::v1::{CircuitState, Note, NoteKind, Outcome, TaskRef, TaskRow};
 
-use crate::leader::main_loop::MainLoop;
-use crate::leader::worker_sessions::dispatch;
+use super::MainLoop;
 use crate::watch::signals::note;
 
-/// Effects of one entry, grouped by recipient.
-#[derive(Default)]
-struct Gathered {
-    dispatched: BTreeMap<u64, Vec<(u64, TaskRef)>>,
-    revoked: BTreeMap<(u64, bool), Vec<u64>>,
-    changed: BTreeSet<u64>,
-    ended: Vec<u64>,
-    rest: Vec<Effect>,
-}
-
-impl Gathered {
-    fn of(effects: Vec<Effect>) -> Self {
-        let mut gathered = Self::default();
-        for effect in effects {
-            gathered.add(effect);
-        }
-        gathered
-    }
-
-    fn add(&mut self, effect: Effect) {
-        match effect {
-            Effect::Dispatch { session, task, token, .. } => {
-                self.changed.insert(task.run);
-                self.dispatched.entry(session).or_default().push((token, task));
-            }
-            Effect::Revoke { session, token, kill } => {
-                self.revoked.entry((session, kill)).or_default().push(token);
-            }
-            Effect::Recorded { task } => {
-                self.changed.insert(task.run);
-            }
-            Effect::RunEnded { run } => self.ended.push(run),
-            Effect::Retried { task, .. } | Effect::Suspected { task, .. } | Effect::Reclassed { task, .. } => {
-                self.changed.insert(task.run);
-                self.rest.push(effect);
-            }
-            Effect::Cancelling { run } | Effect::RetriesSpent { run } => {
-                self.changed.insert(run);
-                self.rest.push(effect);
-            }
-            Effect::SessionEnded { .. }
-            | Effect::WorkerJoined { .. }
-            | Effect::CircuitMoved { .. }
-            | Effect::TestCircuitMoved { .. }
-            | Effect::QuarantineChanged { .. }
-            | Effect::DrainChanged { .. } => {
-                self.rest.push(effect);
-            }
-        }
-    }
-}
-
 impl MainLoop {
-    /// Carries out the effects of a durable, applied entry. Workers come first, because they wait for tasks.
-    pub(crate) fn carry_out(&mut self, effects: Vec<Effect>) {
-        let gathered = Gathered::of(effects);
-        self.dispatch(&gathered.dispatched);
-        for ((session, kill_running), tokens) in gathered.revoked {
-            self.sessions.send(session, Kind::Revoke(Revoke { tokens, kill_running }));
+    /// Sends the notes of an entry, and one signal for each run that changed. Ended runs go to the archiver.
+    pub(super) fn publish(&mut self, effects: Vec<Effect>) {
+        let (mut changed, mut ended) = (BTreeSet::new(), Vec::new());
+        for effect in effects {
+            match effect {
+                Effect::Dispatch { task: TaskRef { run, .. }, .. }
+                | Effect::Recorded { task: TaskRef { run, .. } }
+                | Effect::Retried { task: TaskRef { run, .. }, .. }
+                | Effect::Suspected { task: TaskRef { run, .. }, .. }
+                | Effect::Reclassed { task: TaskRef { run, .. }, .. }
+                | Effect::Cancelling { run }
+                | Effect::RetriesSpent { run } => {
+                    changed.insert(run);
+                }
+                Effect::RunEnded { run } => ended.push(run),
+                _ => {}
+            }
+            self.send_note(effect);
         }
-        for effect in gathered.rest {
-            self.carry_out_one(effect);
-        }
-        let granted = gathered.dispatched.values().flatten().map(|(_, task)| task.run).collect();
-        self.tell_drained(&granted);
-        self.tell_ended(&gathered.ended);
-        self.shared.signals.changed(gathered.changed);
-        for run in gathered.ended {
+        self.shared.signals.changed(changed);
+        for run in ended {
             self.shared.signals.ended(run);
             self.archiver.enqueue(run);
         }
-    }
-
-    /// Sends new leases to the sessions. Sessions without a stream get theirs when they reconnect.
-    fn dispatch(&mut self, dispatched: &BTreeMap<u64, Vec<(u64, TaskRef)>>) {
-        if dispatched.is_empty() {
-            return;
-        }
-        let sessions = &mut self.sessions;
-        let messages: Vec<_> = self.shared.read(|state| {
-            let of_session = |(session, granted): (&u64, &Vec<_>)| {
-                let told = sessions.told(*session)?;
-                Some((*session, dispatch::leases(state, told, granted)))
-            };
-            dispatched.iter().filter_map(of_session).collect()
-        });
-        for (session, messages) in messages {
-            messages.into_iter().for_each(|leases| self.sessions.send(session, Kind::Leases(leases)));
+        if !self.stranded.is_empty() && !self.streams.is_empty() {
+            // Watchers must learn this before the waiting tasks, and perhaps their run, can end.
+            self.tell_stranded();
         }
     }
 
-    fn carry_out_one(&mut self, effect: Effect) {
+    fn send_note(&self, effect: Effect) {
         match effect {
-            Effect::SessionEnded { session, worker, reason, attempts, left } => {
-                let attempts = attempts as usize + self.sessions.ended(session, &reason);
-                self.stayed_away(session, attempts);
-                let (kind, how) = if left { (NoteKind::WorkerLeft, "left") } else { (NoteKind::WorkerLost, "lost") };
-                self.shared.running.session_ended(session);
-                let text = match attempts {
-                    0 => format!("worker {worker} {how}: {reason}"),
-                    _ => format!("worker {worker} {how}: {reason}; {attempts} leases were taken from it"),
-                };
-                tracing::info!(session, "{text}");
-                self.shared.signals.note(None, &note(kind, text));
-            }
             Effect::WorkerJoined { session } => self.note_joined(session),
             Effect::Retried { task, attempt } if self.shared.signals.is_watched(task.run) => {
                 let retried = self.shared.read(|state| retried(state, task, attempt));
@@ -165,6 +90,7 @@ impl MainLoop {
             | Effect::Reclassed { .. }
             | Effect::TestCircuitMoved { .. }
             | Effect::Dispatch { .. }
+            | Effect::SessionEnded { .. }
             | Effect::Revoke { .. }
             | Effect::Recorded { .. }
             | Effect::RunEnded { .. } => {}
@@ -172,7 +98,7 @@ impl MainLoop {
     }
 
     /// Logs a note and sends it to all clients that watch any run.
-    fn tell_all(&self, kind: NoteKind, text: String) {
+    pub(super) fn tell_all(&self, kind: NoteKind, text: String) {
         tracing::info!("{text}");
         self.shared.signals.note(None, &note(kind, text));
     }

@@ -1,0 +1,79 @@
+//! Handles the messages that a worker sends after its hello.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use muster_proto::v1::command::Kind;
+use muster_proto::v1::coordinator_message::Kind as Message;
+use muster_proto::v1::{FinishAttempts, HeartbeatEcho, Reports};
+
+use super::limits::{EARLY_MESSAGES_MAX, REPORTS_IN_FLIGHT_MAX};
+use super::pending::Origin;
+use super::reports::hold_to_limits;
+use super::{Caller, CloseReason, Leader, Notice, Now};
+use crate::State;
+
+/// Message from a worker.
+#[derive(Debug)]
+pub enum WorkerInput {
+    /// Heartbeat that expects an echo. The echo renews leases, so the host drops heartbeats while another leader may
+    /// have been elected (rule `self_fencing`).
+    Heartbeat(u64),
+    /// Reports of ended attempts. The worker expects an answer once they are durable.
+    Reports(Reports),
+    /// Leases whose attempts have started.
+    Started(Vec<u64>),
+    /// Number of further leases that the worker wants.
+    Credits(u32),
+}
+
+impl<C: Caller> Leader<C> {
+    /// Handles a message, or keeps it until the stream is welcomed.
+    pub fn worker_input(&mut self, now: Now<'_>, stream: u64, input: WorkerInput) {
+        let Some(open) = self.streams.get_mut(&stream) else { return };
+        match (open.session, input) {
+            (None, input) if open.early.len() < EARLY_MESSAGES_MAX => open.early.push(input),
+            (None, _) => self.close(now, stream, CloseReason::TooManyEarlyMessages),
+            (Some(session), WorkerInput::Heartbeat(seq)) => self.heartbeat(now, session, seq),
+            (Some(_), WorkerInput::Reports(_)) if open.reports_in_flight >= REPORTS_IN_FLIGHT_MAX => {
+                self.close(now, stream, CloseReason::TooManyReports);
+            }
+            (Some(session), WorkerInput::Reports(Reports { seq, mut reports })) => {
+                open.reports_in_flight += 1;
+                let count = hold_to_limits(&mut reports);
+                if count > 0 {
+                    self.notify(Notice::ReportsCut { session, count });
+                }
+                self.record(FinishAttempts { session, reports }, Origin::Reports { stream, seq });
+            }
+            (Some(session), WorkerInput::Started(tokens)) => self.started(now.state, session, &tokens),
+            (Some(session), WorkerInput::Credits(credits)) => {
+                self.sessions.entry(session).and_modify(|info| info.credits = credits);
+                self.plan_due = true;
+            }
+        }
+    }
+
+    /// Queues reports for the log.
+    pub(super) fn record(&mut self, finish: FinishAttempts, origin: Origin<C>) {
+        let ended = finish.reports.iter().filter_map(|report| Some((report.task?.run, report.token)));
+        self.notify(Notice::Reported(ended.collect()));
+        self.pending.push(Kind::FinishAttempts(finish), origin);
+    }
+
+    fn heartbeat(&mut self, now: Now<'_>, session: u64, seq: u64) {
+        if self.liveness.heard(session, seq, now.ms()) {
+            self.sessions.entry(session).and_modify(|info| info.expired = 0);
+            self.send(session, Message::Echo(HeartbeatEcho { seq }));
+        }
+    }
+
+    fn started(&mut self, state: &State, session: u64, tokens: &[u64]) {
+        let Some(known) = state.session(session) else { return };
+        let tokens: BTreeSet<_> = tokens.iter().collect();
+        let attempts: Vec<_> = known.leases().filter(|(token, _)| tokens.contains(token)).collect();
+        attempts.iter().for_each(|(token, _)| self.recalls.started(session, *token));
+        self.plan_due |= !attempts.is_empty();
+        self.notify(Notice::Started { session, worker: Arc::clone(&known.name), attempts });
+    }
+}
