@@ -1,24 +1,20 @@
-//! `muster run`: lists tasks, submits them as a run, and follows it. With the id of an existing run, continues that
-//! run. This file handles commands; [`super::pytest`] handles the tests of a project.
+//! `muster run`: chooses the framework and the options of a run. [`super::launch`] does the rest.
 
 use muster_frameworks::Framework;
-use muster_frameworks::config::rules::TestRules;
-use muster_proto::v1::{ListTasksRequest, OpenRun, RunSummary, RunnerSpec, TaskSpec, Verdict};
+use muster_proto::v1::{OpenRun, RunOptions, Verdict};
 
-use super::follow::PendingSession;
+use super::draft::{Draft, Goal};
 use super::framework::{self, Chosen};
-use super::selection::{self, Selected};
-use super::submit::{Submission, client_name, follow_early, follow_growing, new_run_id, submit_and_follow};
-use super::{Context, ended, programs, pytest, test_rules};
+use super::launch::{Source, launch};
+use super::submit::{client_name, new_run_id};
+use super::{Context, ended, programs, pytest, resume, selection, test_rules};
 use crate::args::RunArgs;
-use crate::args::needs::Need;
 use crate::args::run::{Collect, Isolate};
 use crate::environment;
 use crate::exit_code::{CommandResult, Failure};
-use crate::host::Reader;
 use crate::limits::ENV_OPTIONS_MAX;
 use crate::out;
-use crate::workspace::{self, Plan};
+use crate::workspace::Plan;
 
 pub(crate) async fn run(context: &Context, mut args: RunArgs) -> CommandResult {
     if args.env.len() > ENV_OPTIONS_MAX {
@@ -28,63 +24,41 @@ pub(crate) async fn run(context: &Context, mut args: RunArgs) -> CommandResult {
         )));
     }
     refuse_to_collect(&args, context)?;
-    let mut rules = test_rules::read(&context.place)?;
+    let rules = test_rules::read(&context.place)?;
     let commands = args.what.cmds.is_some() || args.what.each.is_some();
     let plan = Plan::of(&args.workspace, &context.place, commands)?;
-    let asked = match commands {
-        true => None,
-        false => match asked(context, &mut args)? {
-            None => return Box::pin(pytest::run(context, &args, plan, rules)).await,
-            asked => asked,
-        },
-    };
-    let early = PendingSession::new(context, &args.hosting);
-    let mut selected = match asked {
-        None => selection::select(&args)?,
-        Some(asked) => {
-            if args.run_id.is_none() {
-                early.connect();
-            }
-            match list_programs(context, &args, &plan, asked).await {
-                Ok(selected) => selected,
-                Err(failure) => {
-                    early.leave().await;
-                    return Err(failure);
-                }
-            }
+    let (source, options) = source(context, &mut args, commands)?;
+    let existing = match resume::find(context, args.run_id.as_deref()).await? {
+        // Loading a suite executes its code, which is too much for showing a result.
+        Some((reader, run)) if run.verdict() != Verdict::Unspecified && matches!(source, Source::Pytest(_)) => {
+            resume::refuse_other_options(&run, &options)?;
+            return ended::show_ended(context, &args.reports, reader, &run).await;
         }
+        found => found.map(|(_, run)| Box::new(run)),
     };
-    Need::apply(&args.policy.all_needs(), &mut selected.tasks);
-    if plan.sends() {
-        Need::apply(&workspace::needs::of(&selected.built), &mut selected.tasks);
-    }
-    rules.apply(&mut selected.tasks);
-    let mut options = selection::options(&args, &context.place, &selected.description);
-    if let Some(runner) = &selected.runner {
-        let env = environment::select_all(std::env::vars_os(), &args.env);
-        options = programs::with_runner(options, runner.clone(), env);
-    }
+    let goal = Goal::Run { needs: args.policy.all_needs(), named: args.run_id.is_some(), existing };
     let run_id = args.run_id.clone().unwrap_or_else(new_run_id);
-    let mut open =
+    let open =
         OpenRun { run_id, client: client_name(), project: context.place.project.clone(), options: Some(options) };
-    if args.run_id.is_some() && context.place.may_hold_runs() {
-        let mut reader = Reader::open(&context.place).await?;
-        if let Some(held) = reader.find(&open.run_id).await? {
-            return Box::pin(again(context, &args, reader, held, open, selected, rules)).await;
-        }
+    Box::pin(launch(Draft::new(context, &args.hosting, &args.reports, open, plan, goal), source, rules)).await
+}
+
+/// Returns the source of the tasks, and the options of the run as far as they are known before the tasks are listed.
+fn source(context: &Context, args: &mut RunArgs, commands: bool) -> Result<(Source, RunOptions), Failure> {
+    let place = &context.place;
+    if commands {
+        let (selected, description) = selection::select(args)?;
+        return Ok((Source::Commands(Box::new(selected)), selection::options(args, place, &description)));
     }
-    let Selected { tasks, headline, more, built, .. } = selected;
-    if let Some(options) = &mut open.options
-        && let Err(failure) = plan.carry_out(early.session(), options, built).await
-    {
-        early.leave().await;
-        return Err(failure);
+    let Some(asked) = asked(context, args)? else {
+        return pytest::Request::of(args, place).map(|(request, options)| (Source::Pytest(request), options));
+    };
+    if args.collect == Collect::Worker {
+        return Err(not_on_workers(&asked.framework));
     }
-    let submission = Submission { open, tasks, headline, rules, fresh: true };
-    match more {
-        Some(more) => follow_growing(context, early, &args.reports, submission, more).await,
-        None => follow_early(context, early, &args.reports, submission).await,
-    }
+    let (env, framework) = (environment::select_all(std::env::vars_os(), &args.env), asked.framework.clone());
+    let options = RunOptions { env, framework, ..selection::options(args, place, &asked.description()) };
+    Ok((Source::Programs(asked), options))
 }
 
 /// Returns the request to a framework whose tests are in programs; `None` if the tests are pytest's.
@@ -135,96 +109,4 @@ fn not_on_workers(framework: &str) -> Failure {
     Failure::usage(format!(
         "--collect worker is for pytest: tests of {framework} are built and listed on the submitting machine"
     ))
-}
-
-/// Builds the programs and lists their tests.
-async fn list_programs(
-    context: &Context,
-    args: &RunArgs,
-    plan: &Plan,
-    asked: programs::Asked,
-) -> Result<Selected, Failure> {
-    if args.collect == Collect::Worker {
-        return Err(not_on_workers(&asked.framework));
-    }
-    let place = &context.place;
-    match &held(context, args).await? {
-        // The comparison with the existing run needs the complete list.
-        Some(run) => programs::select_all(place, &place.cwd, asked, runner_of(run)).await,
-        // The programs are sent to the workers with the files.
-        None if plan.sends() => programs::select_to_send(place, &place.cwd, asked).await,
-        None => programs::select(place, &place.cwd, asked, None).await,
-    }
-}
-
-/// Returns the run with this id, if it exists.
-async fn held(context: &Context, args: &RunArgs) -> Result<Option<RunSummary>, Failure> {
-    let Some(run_id) = args.run_id.as_deref().filter(|_| context.place.exists()) else { return Ok(None) };
-    Reader::open(&context.place).await?.find(run_id).await
-}
-
-/// Returns the runner that executes the tests of a run. Returns `None` for a run that has ended, because it needs no
-/// runner.
-fn runner_of(run: &RunSummary) -> Option<&RunnerSpec> {
-    run.options.as_ref().filter(|_| run.verdict() == Verdict::Unspecified)?.runner.as_ref()
-}
-
-/// Continues an existing run, or shows its result if it has ended. Refuses a different selection.
-async fn again(
-    context: &Context,
-    args: &RunArgs,
-    mut reader: Reader,
-    held: RunSummary,
-    open: OpenRun,
-    mut selected: Selected,
-    rules: TestRules,
-) -> CommandResult {
-    let specs = specs_of(&mut reader, &held).await?;
-    if selected.runner.is_some() {
-        selection::in_order_of(&mut selected.tasks, &specs);
-    }
-    refuse_another(&held, &open, &mut selected.tasks, &specs)?;
-    if held.verdict() != Verdict::Unspecified {
-        return ended::show_ended(context, &args.reports, reader, &held).await;
-    }
-    drop(reader);
-    // The run keeps the environment that it was opened with.
-    let open = OpenRun { client: held.client, project: held.project, options: held.options, ..open };
-    let Selected { tasks, headline, .. } = selected;
-    let headline = format!("continues · {headline}");
-    let submission = Submission { open, tasks, headline, rules, fresh: false };
-    Box::pin(submit_and_follow(context, &args.hosting, &args.reports, submission)).await
-}
-
-/// Refuses to continue a run whose tasks (`specs`) or options differ from the requested ones. Quarantined tasks keep
-/// the state that they had when they were submitted.
-///
-/// # Errors
-/// A usage error that names the differences.
-pub(super) fn refuse_another(
-    held: &RunSummary,
-    open: &OpenRun,
-    asked: &mut [TaskSpec],
-    specs: &[TaskSpec],
-) -> Result<(), Failure> {
-    selection::keep_quarantine(asked, specs);
-    let complete = held.sealed || held.verdict() != Verdict::Unspecified;
-    let mut lines = selection::task_differences(asked, specs, complete).unwrap_or_default();
-    if let (Some(asked), Some(held)) = (&open.options, &held.options) {
-        lines.extend(selection::option_differences(asked, held));
-    }
-    if lines.is_empty() { Ok(()) } else { Err(selection::another_run(&held.run_id, &lines)) }
-}
-
-/// Returns the tasks of a run.
-pub(super) async fn specs_of(reader: &mut Reader, held: &RunSummary) -> Result<Vec<TaskSpec>, Failure> {
-    let mut specs = Vec::new();
-    let request = ListTasksRequest { run_id: held.run_id.clone(), with_specs: true, ..Default::default() };
-    reader
-        .each_task(request, |_, spec| {
-            specs.extend(spec);
-            Ok(())
-        })
-        .await?;
-    Ok(specs)
 }

@@ -23,12 +23,11 @@ use crate::report::{hints, sanitise};
 const RETRY_BACKOFF_MS: (u64, u64) = (100, 10_000);
 
 /// Selected tasks, with the data to run and to describe them.
+#[derive(Default)]
 pub(crate) struct Selected {
     pub(crate) tasks: Vec<TaskSpec>,
     /// Text for the headline, such as `commands · 120 from jobs.txt`.
     pub(crate) headline: String,
-    /// Description for listings, such as `--cmds jobs.txt`.
-    pub(crate) description: String,
     /// Runner for the tasks that are tests.
     pub(crate) runner: Option<RunnerSpec>,
     /// Source of more tasks, which become known while the first ones run.
@@ -37,11 +36,11 @@ pub(crate) struct Selected {
     pub(crate) built: Vec<PathBuf>,
 }
 
-/// Lists the tasks that the arguments select.
+/// Lists the tasks that the arguments select. Also returns a description for listings, such as `--cmds jobs.txt`.
 ///
 /// # Errors
 /// Exit code 4 if there are no tasks, 5 if they cannot be listed, 2 if the arguments are invalid.
-pub(crate) fn select(args: &RunArgs) -> Result<Selected, Failure> {
+pub(crate) fn select(args: &RunArgs) -> Result<(Selected, String), Failure> {
     let (tasks, from, description) = match (&args.what.cmds, &args.what.each) {
         (Some(path), _) => {
             let from = if path == Path::new("-") { "standard input".into() } else { path.to_string_lossy() };
@@ -62,14 +61,7 @@ pub(crate) fn select(args: &RunArgs) -> Result<Selected, Failure> {
     };
     let from = sanitise::line(&from);
     let headline = format!("commands · {} from {}", tasks.len(), console::truncate_str(&from, 40, "…"));
-    Ok(Selected {
-        headline,
-        description: sanitise::line(&description).into_owned(),
-        tasks,
-        runner: None,
-        more: None,
-        built: Vec::new(),
-    })
+    Ok((Selected { tasks, headline, ..Selected::default() }, sanitise::line(&description).into_owned()))
 }
 
 fn list_failure(error: &ListError) -> Failure {

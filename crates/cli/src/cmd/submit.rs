@@ -7,10 +7,8 @@ use muster_frameworks::config::rules::TestRules;
 use muster_proto::v1::{OpenRun, TaskSpec};
 use tokio::sync::oneshot;
 
-use super::Context;
-use super::follow::{Follow, PendingSession};
+use super::follow::Follow;
 use super::programs::growing::Growing;
-use crate::args::run::{Hosting, ReportArgs};
 use crate::exit_code::CommandResult;
 use crate::report::Event;
 
@@ -26,39 +24,9 @@ pub(crate) struct Submission {
     pub(crate) fresh: bool,
 }
 
-/// Hosts or joins, submits the run, and follows it to its end.
-pub(crate) async fn submit_and_follow(
-    context: &Context,
-    hosting: &Hosting,
-    reports: &ReportArgs,
-    submission: Submission,
-) -> CommandResult {
-    follow_early(context, PendingSession::new(context, hosting), reports, submission).await
-}
-
-/// Same as [`submit_and_follow`], with a session that may be connected already.
-pub(crate) async fn follow_early(
-    context: &Context,
-    early: PendingSession,
-    reports: &ReportArgs,
-    submission: Submission,
-) -> CommandResult {
-    let follow = Follow::begin_with(context, early, reports, &submission.open.run_id, submission.fresh)?;
-    follow.session.client().await?;
-    Box::pin(submit(follow, submission)).await
-}
-
-/// Same as [`follow_early`], but more tasks become known while the first ones run.
-pub(crate) async fn follow_growing(
-    context: &Context,
-    early: PendingSession,
-    reports: &ReportArgs,
-    submission: Submission,
-    more: Growing,
-) -> CommandResult {
+/// Same as [`submit`], but more tasks become known while the first ones run.
+pub(crate) async fn submit_growing(mut follow: Follow<'_>, submission: Submission, more: Growing) -> CommandResult {
     let Submission { open, tasks, headline, rules, fresh } = submission;
-    let mut follow = Follow::begin_with(context, early, reports, &open.run_id, fresh)?;
-    follow.session.client().await?;
     follow.headline(&headline).await;
     follow.interrupts.following(&follow.run_id, !fresh);
     let (stop, (opened, is_open)) = (more.stop(), oneshot::channel());

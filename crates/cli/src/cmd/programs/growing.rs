@@ -69,7 +69,7 @@ impl Growing {
     ///
     /// # Errors
     /// When some tasks are missing. The files of the build are removed then.
-    pub(super) async fn rest(mut self) -> Result<Vec<TaskSpec>, Failure> {
+    pub(in super::super) async fn rest(mut self) -> Result<Vec<TaskSpec>, Failure> {
         let mut all = Vec::new();
         loop {
             match self.first().await {

@@ -15,8 +15,9 @@ use std::time::Instant;
 use muster_frameworks::programs::{self, Listing};
 use muster_frameworks::{BATCH_PLUGIN, Framework, described};
 use muster_proto::Bytes;
-use muster_proto::v1::{EnvVar, RunOptions, RunnerSpec, TaskSpec, TestProgram};
+use muster_proto::v1::{RunnerSpec, TaskSpec, TestProgram, Verdict};
 
+use super::draft::{Draft, Goal};
 use super::selection::Selected;
 use crate::exit_code::Failure;
 use crate::host::ProjectDir;
@@ -95,7 +96,7 @@ impl Asked {
     }
 
     /// Returns a description such as `cargo test --lib`.
-    fn description(&self) -> String {
+    pub(super) fn description(&self) -> String {
         let (head, path_option) = match Framework::named(&self.framework) {
             Some(Framework::Cargo) => ("cargo test", Some("--manifest-path")),
             Some(Framework::Go) => ("go test", None),
@@ -114,19 +115,14 @@ impl Asked {
 ///
 /// # Errors
 /// Exit code 5 if no test can be run, 4 if there are no tests, 2 for arguments that muster cannot pass on.
-pub(super) async fn select(
-    place: &ProjectDir,
-    cwd: &Path,
-    asked: Asked,
-    held: Option<&RunnerSpec>,
-) -> Result<Selected, Failure> {
+async fn select(place: &ProjectDir, cwd: &Path, asked: Asked, held: Option<&RunnerSpec>) -> Result<Selected, Failure> {
     let began = Instant::now();
     if asked.framework == Framework::Go.name() {
         let (mut growing, program) = go::begin(place, cwd, &asked, held)?;
         let tasks = growing.first().await?.ok_or_else(|| nothing_in(&asked))?;
         let headline = format!("{} · tests run as soon as their package is built", asked.framework);
-        let (description, runner) = (asked.description(), Some(runner(&asked, vec![program])));
-        return Ok(Selected { tasks, headline, description, runner, more: Some(growing), built: Vec::new() });
+        let runner = Some(runner(&asked, vec![program]));
+        return Ok(Selected { tasks, headline, runner, more: Some(growing), built: Vec::new() });
     }
     let (cwd, of_task) = (cwd.to_owned(), asked.clone());
     let listed = tokio::task::spawn_blocking(move || list(&cwd, &of_task)).await;
@@ -140,14 +136,14 @@ pub(super) async fn select(
     }
     let headline = headline(&asked.framework, &listing, began.elapsed().as_secs_f64());
     let runner = Some(runner(&asked, listing.programs));
-    Ok(Selected { tasks, headline, description: asked.description(), runner, more: None, built: listing.built })
+    Ok(Selected { tasks, headline, runner, more: None, built: listing.built })
 }
 
 /// Same as [`select`], but returns all tests at once.
 ///
 /// # Errors
 /// Same as for [`select`].
-pub(super) async fn select_all(
+async fn select_all(
     place: &ProjectDir,
     cwd: &Path,
     asked: Asked,
@@ -167,7 +163,7 @@ pub(super) async fn select_all(
 ///
 /// # Errors
 /// Same as for [`select`].
-pub(super) async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Asked) -> Result<Selected, Failure> {
+async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Asked) -> Result<Selected, Failure> {
     let mut selected = select_all(place, cwd, asked, None).await?;
     let Some(runner) = &mut selected.runner else { return Ok(selected) };
     let stand_in = |program: &TestProgram| program.dialect == described::DIALECT;
@@ -249,10 +245,27 @@ pub(super) fn still_there(tasks: Vec<TaskSpec>, now: Vec<TaskSpec>) -> (Vec<Task
     (there.collect(), gone)
 }
 
-/// Adds the environment, the framework and the runner to the options of a run.
-pub(super) fn with_runner(options: RunOptions, runner: RunnerSpec, env: Vec<EnvVar>) -> RunOptions {
-    let framework = Asked::of(&runner).map(|asked| asked.framework).unwrap_or_default();
-    RunOptions { env, framework, runner: Some(runner), ..options }
+/// Builds and lists the tests of a run, and puts the programs into its options.
+///
+/// # Errors
+/// Same as for [`select`].
+pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Asked) -> Result<Selected, Failure> {
+    let (place, cwd) = (&draft.context.place, PathBuf::from(std::ffi::OsStr::from_bytes(&draft.options().cwd)));
+    if matches!(draft.goal, Goal::Run { named: false, .. }) {
+        draft.connect();
+    }
+    let mut selected = match &draft.goal {
+        // The comparison with the existing run needs the complete list.
+        Goal::Run { existing: Some(run), .. } => {
+            let live = run.options.as_ref().filter(|_| run.verdict() == Verdict::Unspecified);
+            select_all(place, &cwd, asked, live.and_then(|options| options.runner.as_ref())).await?
+        }
+        _ if draft.sends_files() => select_to_send(place, &cwd, asked).await?,
+        Goal::Run { .. } => select(place, &cwd, asked, None).await?,
+        Goal::Rerun { .. } => select_all(place, &cwd, asked, None).await?,
+    };
+    draft.options().runner = selected.runner.take();
+    Ok(selected)
 }
 
 #[cfg(test)]

@@ -1,0 +1,108 @@
+//! A run between its command line and its submission.
+
+use std::path::PathBuf;
+
+use muster_proto::v1::{OpenRun, RunOptions, RunSummary, TaskSpec};
+
+use super::Context;
+use super::follow::{Follow, PendingSession};
+use crate::args::needs::Need;
+use crate::args::run::{Hosting, ReportArgs};
+use crate::exit_code::Failure;
+use crate::workspace::Plan;
+
+/// The tasks that a command wants, of those that the framework lists.
+pub(super) enum Goal {
+    /// All of them.
+    Run {
+        /// Requirements of each task for its worker.
+        needs: Vec<Need>,
+        /// The user chose the id, so the run may exist.
+        named: bool,
+        /// The run with this id, if it existed when the command began.
+        existing: Option<Box<RunSummary>>,
+    },
+    /// These tasks of an earlier run.
+    Rerun { tasks: Vec<TaskSpec>, headline: String },
+}
+
+/// A run that is not submitted yet.
+pub(super) struct Draft<'a> {
+    pub(super) context: &'a Context,
+    pub(super) reports: &'a ReportArgs,
+    pub(super) open: OpenRun,
+    pub(super) goal: Goal,
+    /// `None` once the workers can get the run's files.
+    plan: Option<Plan>,
+    /// The session, until `follow` has it. Up to then, Ctrl-C ends muster together with a compiler that it started.
+    pending: Option<PendingSession>,
+    follow: Option<Follow<'a>>,
+}
+
+impl<'a> Draft<'a> {
+    pub(super) fn new(
+        context: &'a Context,
+        hosting: &Hosting,
+        reports: &'a ReportArgs,
+        open: OpenRun,
+        plan: Plan,
+        goal: Goal,
+    ) -> Self {
+        let pending = Some(PendingSession::new(context, hosting));
+        Self { context, reports, open, goal, plan: Some(plan), pending, follow: None }
+    }
+
+    pub(super) fn options(&mut self) -> &mut RunOptions {
+        self.open.options.get_or_insert_default()
+    }
+
+    /// Returns the options of the run that this command resumes.
+    pub(super) fn existing_options(&self) -> Option<&RunOptions> {
+        if let Goal::Run { existing: Some(run), .. } = &self.goal { run.options.as_ref() } else { None }
+    }
+
+    /// Starts to host or join in the background.
+    pub(super) fn connect(&self) {
+        self.pending.iter().for_each(PendingSession::connect);
+    }
+
+    /// Hosts or joins, creates the reports, and handles signals from now on.
+    pub(super) async fn follow(&mut self) -> Result<&mut Follow<'a>, Failure> {
+        if let Some(pending) = self.pending.take() {
+            let fresh = self.existing_options().is_none();
+            self.follow = Some(Follow::begin_with(self.context, pending, self.reports, &self.open.run_id, fresh)?);
+        }
+        let follow = self.follow.as_mut().expect("a draft is not used after an error");
+        follow.session.client().await?;
+        Ok(follow)
+    }
+
+    /// Returns the value of [`Draft::follow`] for good.
+    pub(super) async fn take_follow(&mut self) -> Result<Follow<'a>, Failure> {
+        self.follow().await?;
+        Ok(self.follow.take().expect("it was just used"))
+    }
+
+    /// Returns true if files have yet to be sent to the workers.
+    pub(super) fn sends_files(&self) -> bool {
+        self.plan.as_ref().is_some_and(Plan::sends)
+    }
+
+    /// Makes the project's files and these programs available to workers, unless that is done.
+    pub(super) async fn send_files(&mut self, built: Vec<PathBuf>) -> Result<(), Failure> {
+        let following = self.follow.as_ref().map(|follow| &*follow.session);
+        let session = self.pending.as_ref().map(PendingSession::session).or(following);
+        let Some((plan, session)) = self.plan.take().zip(session) else { return Ok(()) };
+        plan.carry_out(session, self.open.options.get_or_insert_default(), built).await
+    }
+
+    /// Shuts down cleanly without a run.
+    pub(super) async fn leave(self) {
+        if let Some(pending) = self.pending {
+            pending.leave().await;
+        }
+        if let Some(follow) = self.follow {
+            follow.leave().await;
+        }
+    }
+}

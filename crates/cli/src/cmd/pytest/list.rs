@@ -1,0 +1,152 @@
+//! Lists the tests of a pytest suite as tasks, here or on a worker.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use muster_frameworks::pytest::listing::{Done, Header, Listing};
+use muster_frameworks::pytest::{self, GroupBy};
+use muster_proto::v1::{RunContext, RunOptions, TaskSpec};
+
+use super::collect::collect;
+use super::collected::Collected;
+use super::remote::collect_on_worker;
+use super::{quick, suite, verdict};
+use crate::args::RunArgs;
+use crate::args::needs::Need;
+use crate::cmd::draft::{Draft, Goal};
+use crate::cmd::follow::Follow;
+use crate::cmd::selection::Selected;
+use crate::exit_code::Failure;
+use crate::host::ProjectDir;
+use crate::report::sanitise;
+
+/// Details of a suite that are not in the run's options. A rerun has none.
+#[derive(Default)]
+pub(crate) struct Request {
+    /// Versions and environment, such as `pytest 9.2.0 · Python 3.12 (.venv)`. `None` if a worker will report them.
+    called: Option<String>,
+    group_by: GroupBy,
+}
+
+impl Request {
+    /// Finds the interpreter. Also returns the options for a new run.
+    pub(crate) fn of(args: &RunArgs, place: &ProjectDir) -> Result<(Self, RunOptions), Failure> {
+        let found = suite::find(args, place)?;
+        let called = found.interpreter.as_ref().map(|interpreter| suite::called(interpreter, &place.root));
+        Ok((Self { called, group_by: args.pytest.group_by.into() }, suite::options(args, place, &found)))
+    }
+}
+
+/// Lists the tests of a run, and adds the suite's own settings to the options of a new run.
+pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -> Result<Selected, Failure> {
+    let collected = load(draft).await?;
+    let (Listing { header, items, .. }, options) = (&collected.listing, draft.options().clone());
+    let done = accept(draft.follow().await?, &collected.listing, &options)?;
+    let group_by = match header.one_process.is_empty() {
+        true => request.group_by.or_as_distributed(&header.dist),
+        false => GroupBy::Suite,
+    };
+    let tasks = pytest::tasks(items, group_by).map_err(|error| Failure::collect(error.to_string()))?;
+    let mut headline = verdict::collected(&collected, &done);
+    if matches!(draft.goal, Goal::Run { .. }) {
+        draft.options().groups_pinned = group_by.is_pinned();
+        if options.max_fail == 0 {
+            draft.options().max_fail = header.maxfail;
+        }
+        let reported = || suite::called_there(header, &options.runner.unwrap_or_default(), &draft.context.place.root);
+        headline = format!("{} · {headline}", request.called.clone().unwrap_or_else(reported));
+    }
+    Ok(Selected { tasks, headline, ..Selected::default() })
+}
+
+/// Has the suite loaded, with the environment and files that its tests will have.
+async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
+    draft.follow().await?;
+    let on_worker = draft.options().runner.as_ref().is_some_and(|spec| spec.listed_by_worker);
+    match draft.existing_options().cloned() {
+        Some(RunOptions { env, workspace, .. }) => {
+            draft.options().env = env;
+            draft.options().workspace = workspace.filter(|_| on_worker);
+        }
+        None if on_worker => draft.send_files(Vec::new()).await?,
+        None => {}
+    }
+    let options = draft.options().clone();
+    if on_worker {
+        // The worker must match the requirements that all tasks of the run have.
+        let mut like = TaskSpec::default();
+        match &draft.goal {
+            Goal::Run { needs, .. } => Need::apply(needs, std::slice::from_mut(&mut like)),
+            Goal::Rerun { tasks, .. } => like = tasks.first().cloned().unwrap_or_default(),
+        }
+        return collect_on_worker(draft.follow().await?, &options, &like).await;
+    }
+    let is_new_here = matches!(draft.goal, Goal::Run { existing: None, .. }) && draft.context.place.cluster.is_none();
+    let follow = draft.follow().await?;
+    let mut context = context_of(&follow.run_id, &options);
+    if is_new_here && quick::is_quick(&follow.session, &options).await {
+        context.runner.iter_mut().for_each(pytest::run_in_one_process);
+    }
+    collect(follow, context).await
+}
+
+/// Returns the tasks of an earlier run whose tests are listed, and the names of the missing ones.
+pub(crate) fn still_there(tasks: Vec<TaskSpec>, listed: &[TaskSpec]) -> (Vec<TaskSpec>, Vec<String>) {
+    let items: BTreeSet<&str> = listed.iter().map(|task| task.item.as_str()).collect();
+    let (there, gone): (Vec<_>, Vec<_>) = tasks.into_iter().partition(|task| items.contains(task.item.as_str()));
+    (there, gone.iter().map(|task| sanitise::line(&task.name).into_owned()).collect())
+}
+
+/// Applies a listing to the reports and to the end of the run. If there is no test to run, the reports say why.
+fn accept(follow: &mut Follow<'_>, listing: &Listing, options: &RunOptions) -> Result<Done, Failure> {
+    let forks = options.runner.as_ref().is_some_and(|spec| spec.fork);
+    follow.ends.must_be_known = listing.header.end_can_fail;
+    follow.reporting.listed(listing, &junit_here(&listing.header, options))?;
+    let judged = verdict::judge(listing, forks, &mut follow.reporting.reports);
+    judged.inspect_err(|_| follow.reporting.nothing_run(follow.context, listing))
+}
+
+/// Returns the path of the JUnit file that pytest was asked to write, as a path on this machine.
+fn junit_here(header: &Header, options: &RunOptions) -> String {
+    let (asked, cwd) = (Path::new(&header.junitxml), OsStr::from_bytes(&options.cwd));
+    let below = asked.strip_prefix(&header.cwd).ok().filter(|_| !header.cwd.is_empty() && !header.junitxml.is_empty());
+    below.map_or_else(|| header.junitxml.clone(), |below| Path::new(cwd).join(below).to_string_lossy().into_owned())
+}
+
+/// Returns the data that a worker needs to load the suite of a run with these options.
+fn context_of(run_id: &str, options: &RunOptions) -> RunContext {
+    RunContext {
+        run: 0,
+        run_id: run_id.to_owned(),
+        cwd: options.cwd.clone(),
+        env: options.env.clone(),
+        runner: options.runner.clone(),
+        groups_pinned: options.groups_pinned,
+        workspace: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rerun_names_missing_tests() {
+        let task = |name: &str, group| TaskSpec { name: name.into(), item: name.into(), group, ..Default::default() };
+        let (there, gone) = still_there(vec![task("a", 7), task("gone\u{1b}", 7)], &[task("a", 1), task("new", 1)]);
+        assert_eq!((there, gone), (vec![task("a", 7)], vec!["gone\\x1b".to_owned()]));
+    }
+
+    #[test]
+    fn junit_path_maps_to_submitter() {
+        let options = RunOptions { cwd: "/home/a/p".into(), ..Default::default() };
+        let here = |asked: &str, cwd: &str| {
+            junit_here(&Header { junitxml: asked.into(), cwd: cwd.into(), ..Header::default() }, &options)
+        };
+        assert_eq!(here("/w/trees/p/out/r.xml", "/w/trees/p"), "/home/a/p/out/r.xml");
+        assert_eq!(here("/tmp/r.xml", "/w/trees/p"), "/tmp/r.xml");
+        assert_eq!((here("", "/w"), here("/w/r.xml", "")), (String::new(), "/w/r.xml".into()));
+    }
+}
