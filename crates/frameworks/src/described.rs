@@ -7,8 +7,9 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use muster_proto::v1::{KeyValue, TestProgram};
-use serde::Deserialize;
 use serde_json::json;
+
+use crate::runner_protocol::Program;
 
 /// Dialect of the program that stands for the described ones.
 pub const DIALECT: &str = "described";
@@ -46,9 +47,9 @@ pub fn all(dir: &Path) -> io::Result<Vec<TestProgram>> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "json") {
-            let told: Told = serde_json::from_slice(&std::fs::read(&path)?).map_err(io::Error::other)?;
+            let told: Program = serde_json::from_slice(&std::fs::read(&path)?).map_err(io::Error::other)?;
             let env = told.env.into_iter().map(|(key, value)| KeyValue { key, value }).collect();
-            let Told { name, argv, cwd, dialect, .. } = told;
+            let Program { name, argv, cwd, dialect, .. } = told;
             programs.push(TestProgram { name, argv, cwd, env, dialect, ..TestProgram::default() });
         }
     }
@@ -56,14 +57,24 @@ pub fn all(dir: &Path) -> io::Result<Vec<TestProgram>> {
     Ok(programs)
 }
 
-/// Description of a program, as read from its file.
-#[derive(Deserialize)]
-struct Told {
-    name: String,
-    argv: Vec<String>,
-    cwd: String,
-    env: Vec<(String, String)>,
-    dialect: String,
+/// Returns the full description of the program. If this value only names a directory, the description is read from
+/// there.
+///
+/// # Errors
+/// Fails if the description cannot be read.
+pub fn resolve(named: Program) -> Result<Program, String> {
+    let dir = match named.argv.first() {
+        Some(dir) if named.dialect == DIALECT => Path::new(dir),
+        _ => return Ok(named),
+    };
+    let path = path(dir, &named.name);
+    let read = std::fs::read(&path).and_then(|text| serde_json::from_slice(&text).map_err(io::Error::other));
+    let program: Program =
+        read.map_err(|error| format!("cannot read program {} from {}: {error}", named.name, path.display()))?;
+    if program.name != named.name {
+        return Err(format!("{} describes program {}, not {}", path.display(), program.name, named.name));
+    }
+    Ok(program)
 }
 
 /// Returns the path of the description of the program with this name.
@@ -87,5 +98,26 @@ mod tests {
         assert_eq!((told["name"].as_str(), &told["env"]), (Some(&*program.name), &json!([["A", "b"]])));
         assert_eq!(std::fs::read_dir(dir.path()).expect("readable").count(), 1);
         assert_eq!(all(dir.path()).expect("readable"), [program]);
+    }
+
+    #[test]
+    fn program_is_read_from_its_directory() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let place = dir.path().to_str().expect("text").to_owned();
+        let stands_in = |name: &str| Program {
+            name: name.into(),
+            argv: vec![place.clone()],
+            dialect: DIALECT.into(),
+            ..Program::default()
+        };
+        let program = TestProgram { name: "a/b".into(), argv: vec!["/x".into()], ..TestProgram::default() };
+        describe(dir.path(), &program).expect("writable");
+        assert_eq!(resolve(stands_in("a/b")).expect("described").argv, ["/x"]);
+        let missing = resolve(stands_in("c")).expect_err("it is not");
+        assert!(missing.contains("cannot read program c"), "{missing}");
+        std::fs::rename(path(dir.path(), "a/b"), path(dir.path(), "c")).expect("ours");
+        assert!(resolve(stands_in("c")).expect_err("another's").contains("describes program a/b"));
+        let itself = Program { argv: vec!["/y".into()], dialect: "go".into(), ..Program::default() };
+        assert_eq!(resolve(itself.clone()), Ok(itself));
     }
 }

@@ -25,6 +25,7 @@ mod process;
 pub mod programs;
 pub mod pytest;
 mod refused;
+pub mod runner_protocol;
 mod split;
 pub mod workspace;
 

@@ -55,8 +55,8 @@ pub const ADAPTER_BATCH_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of bytes shown of a failed listing's output. Only its end is shown.
 pub(crate) const ADAPTER_SAID_BYTES_MAX: usize = 8 << 10;
 
-/// Largest frame in a list of tests.
-pub const LISTING_FRAME_BYTES_MAX: usize = 8 << 20;
+/// Largest message of the runner protocol, and largest part of a list of tests.
+pub const RUNNER_FRAME_BYTES_MAX: usize = 8 << 20;
 /// Most tests in a list.
 pub const LISTING_ITEMS_MAX: usize = RUN_TASKS_MAX as usize;
 /// Lines for people that are kept from a list.
@@ -110,8 +110,8 @@ const _: () = {
     assert!(TEXT_LINE_BYTES_MAX > CASE_ID_BYTES_MAX * 2 && JSON_LINE_BYTES_MAX > TEXT_LINE_BYTES_MAX);
     assert!(CASE_ID_BYTES_MAX > CASE_MESSAGE_BYTES_MAX && CASE_FILE_BYTES_MAX < TEXT_LINE_BYTES_MAX);
     // A frame contains a thousand items. The longest items that can be tasks must fit one by one.
-    assert!(LISTING_FRAME_BYTES_MAX > TASK_SPEC_BYTES_MAX * 2);
-    assert!(LISTED_BYTES_MAX > LISTING_FRAME_BYTES_MAX && LISTED_BYTES_MAX > LISTED_PRINTED_BYTES_MAX);
+    assert!(RUNNER_FRAME_BYTES_MAX > TASK_SPEC_BYTES_MAX * 2);
+    assert!(LISTED_BYTES_MAX > RUNNER_FRAME_BYTES_MAX && LISTED_BYTES_MAX > LISTED_PRINTED_BYTES_MAX);
     // A line within the limit may still give a specification that is too large. The error then names the line's number.
     assert!(LINE_BYTES_MAX > TASK_SPEC_BYTES_MAX);
     assert!(NAME_BODY_BYTES_MAX > 100);

@@ -15,11 +15,11 @@ mod lister;
 mod main_loop;
 mod outputs;
 mod printed;
-mod protocol;
 mod runner;
 mod stream;
 #[cfg(test)]
 mod testing;
+mod unrunnable;
 mod watch;
 
 use std::ffi::OsString;

@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use muster_frameworks::limits::ADAPTER_BATCH_ITEMS_MAX;
 
-/// Largest frame in both directions between runner and keeper, as in the protocol.
-pub(crate) const FRAME_BYTES_MAX: usize = 8 << 20;
 /// Maximum number of tests that are requested at once. It allows all tests of a program.
 pub(crate) const BATCH_ITEMS_MAX: u32 = 16_384;
 /// Number of bytes that are read at a time.

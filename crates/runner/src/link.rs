@@ -5,10 +5,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-use crate::limits::FRAME_BYTES_MAX;
-use crate::protocol::{KeeperMessage, RunnerMessage};
-
-const LENGTH_BYTES: usize = 4;
+use muster_frameworks::runner_protocol::{KeeperMessage, RunnerMessage, frame};
 
 /// A connection that is not read while a test runs.
 pub(crate) struct Link {
@@ -32,16 +29,8 @@ impl Link {
     }
 
     /// Queues a message; [`Link::flush`] sends it.
-    pub(crate) fn say(&mut self, message: &RunnerMessage<'_>) -> io::Result<()> {
-        let start = self.unsent.len();
-        self.unsent.extend_from_slice(&[0; LENGTH_BYTES]);
-        serde_json::to_writer(&mut self.unsent, message)?;
-        let length = self.unsent.len() - start - LENGTH_BYTES;
-        if length > FRAME_BYTES_MAX {
-            return Err(io::Error::other(format!("a frame of {length} bytes, {FRAME_BYTES_MAX} at most")));
-        }
-        self.unsent[start..start + LENGTH_BYTES].copy_from_slice(&(length as u32).to_be_bytes());
-        Ok(())
+    pub(crate) fn say(&mut self, message: &RunnerMessage) -> io::Result<()> {
+        frame::put(&mut self.unsent, message).map_err(io::Error::other)
     }
 
     pub(crate) fn flush(&mut self) -> io::Result<()> {
@@ -53,16 +42,12 @@ impl Link {
     /// Waits for the next message. Returns `None` if the keeper is disconnected.
     pub(crate) fn hear(&mut self) -> io::Result<Option<KeeperMessage>> {
         self.flush()?;
-        let mut prefix = [0; LENGTH_BYTES];
+        let mut prefix = [0; frame::LENGTH_BYTES];
         match self.socket.read_exact(&mut prefix) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
             result => result?,
         }
-        let length = u32::from_be_bytes(prefix) as usize;
-        if length > FRAME_BYTES_MAX {
-            return Err(io::Error::other(format!("a frame of {length} bytes, {FRAME_BYTES_MAX} at most")));
-        }
-        let mut text = vec![0; length];
+        let mut text = vec![0; frame::length(prefix).map_err(io::Error::other)?];
         self.socket.read_exact(&mut text)?;
         Ok(Some(serde_json::from_slice(&text)?))
     }

@@ -5,12 +5,12 @@ use std::ffi::OsString;
 use std::io;
 
 use muster_frameworks::adapter::Dialect;
+use muster_frameworks::runner_protocol::{Batch, Hello, KeeperMessage, RunnerMessage};
 
 use crate::libtest::Libtest;
 use crate::limits::BATCH_ITEMS_MAX;
 use crate::link::Link;
 use crate::printed::Printed;
-use crate::protocol::{Batch, KeeperMessage, RunnerMessage};
 use crate::runner::Runner;
 use crate::{adapter, go};
 
@@ -26,8 +26,8 @@ pub(crate) fn run() -> io::Result<()> {
         id,
         slots: var("MUSTER_SLOTS")?.to_str().and_then(|slots| slots.parse().ok()).unwrap_or(1),
     };
-    let key = key.to_string_lossy();
-    runner.link.say(&RunnerMessage::Hello { role: "runner", id, key: &key, pid: std::process::id() })?;
+    let (key, pid) = (key.to_string_lossy().into_owned(), std::process::id().cast_signed());
+    runner.link.say(&RunnerMessage::Hello(Hello { role: "runner".into(), id, key, pid }))?;
     runner.serve()
 }
 
@@ -46,11 +46,12 @@ impl Runner {
                     Some(KeeperMessage::Run(batch)) => break batch,
                     Some(KeeperMessage::Drained {}) => {}
                     Some(KeeperMessage::Stop {}) | None => return Ok(()),
+                    Some(other) => return Err(io::Error::other(format!("a message for a template: {other:?}"))),
                 }
             };
             let Batch { items, program, alone } = batch;
             let program = program.ok_or_else(|| io::Error::other("the program of the tests is unknown"))?;
-            let program = match program.described() {
+            let program = match muster_frameworks::described::resolve(program) {
                 Ok(program) => program,
                 Err(why) => {
                     self.none_is_here(&items, &why)?;

@@ -3,8 +3,9 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 
+use muster_frameworks::runner_protocol::{Item, TestResult};
+
 use crate::limits::{HELD_BYTES_MAX, OUTPUT_BYTES_MAX};
-use crate::protocol::{Item, TestResult};
 
 /// Output of one test.
 #[derive(Default)]

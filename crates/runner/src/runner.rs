@@ -5,12 +5,12 @@ use std::collections::btree_map::Entry;
 use std::io;
 use std::path::PathBuf;
 
+use muster_frameworks::runner_protocol::{Item, RunnerMessage, TestResult};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::libtest::not_here;
 use crate::link::Link;
 use crate::printed::Printed;
-use crate::protocol::{Item, RunnerMessage, TestResult};
+use crate::unrunnable::not_here;
 
 /// Variables for this process that tests must not see.
 pub(crate) const OWN_VARIABLES: [&str; 6] = [
@@ -65,8 +65,10 @@ impl Runner {
     /// Reports the result of a test. The output of the process during the test is not included. The dialect adds the
     /// relevant part to the test's output.
     pub(crate) fn ended(&mut self, mut result: TestResult) -> io::Result<()> {
-        (result.stdio_bytes, result.stdio_other) = (self.printed.told(), true);
-        self.link.say(&RunnerMessage::Result(&result))
+        (result.stdio_bytes, result.stdio_other) = (Some(self.printed.told()), true);
+        // The keeper would count the time that the test waited in its batch.
+        result.wall_us.get_or_insert(0);
+        self.link.say(&RunnerMessage::Result(Box::new(result)))
     }
 
     /// Returns true if the keeper has sent an unrequested message. With it, the keeper ends what runs.

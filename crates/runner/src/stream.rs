@@ -10,13 +10,13 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use muster_frameworks::parse::{Event, Format, Reader};
+use muster_frameworks::runner_protocol::{Item, Program};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionread};
 use rustix::pipe::{PIPE_BUF, PipeFlags, fcntl_setpipe_size, pipe_with};
 
 use crate::child::{End, Process};
 use crate::limits::{READ_BYTES, WRITES_PIPE_BYTES};
-use crate::protocol::{Item, Program};
 use crate::runner::Runner;
 
 /// A process and its output.

@@ -3,9 +3,9 @@
 use std::io::{self, Read, Write};
 use std::process::{Command, Stdio};
 
+use muster_frameworks::runner_protocol::{Item, Program};
 use serde_json::Value;
 
-use crate::protocol::{Item, Program};
 use crate::runner::{Runner, with_keeper};
 
 /// Result of a script.

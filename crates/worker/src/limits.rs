@@ -1,5 +1,6 @@
 //! Limits of the worker and its keeper. The unit is at the end of each name.
 
+use muster_frameworks::limits::RUNNER_FRAME_BYTES_MAX;
 use muster_proto::limits::{MESSAGE_BYTES_MAX, METRICS_BYTES_MAX, TASK_SPEC_BYTES_MAX};
 
 /// Maximum number of slots of one worker.
@@ -85,8 +86,6 @@ pub(crate) const OUTPUT_READS_MAX: usize = muster_proto::limits::OUTPUT_READS_MA
 pub(crate) const OUTPUT_PART_BYTES_MAX: usize = muster_proto::limits::OUTPUT_CHUNK_BYTES_MAX;
 /// With less free space than this on the disk of the outputs, the disk may be the cause of a failure.
 pub(crate) const OUTPUT_DISK_FREE_BYTES_MIN: u64 = 64 << 10;
-/// Largest frame between the keeper and a runner.
-pub const RUNNER_FRAME_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of frames that a runner has not read yet. With more than that, the runner is disconnected.
 pub(crate) const RUNNER_BACKLOG_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of connections that have not identified themselves yet.

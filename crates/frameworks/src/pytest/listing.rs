@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Deserializer};
 
 use crate::limits::{
-    LISTING_FRAME_BYTES_MAX, LISTING_ITEMS_MAX, LISTING_LINES_MAX, LISTING_PROBLEM_BYTES_MAX, LISTING_PROBLEMS_MAX,
+    LISTING_ITEMS_MAX, LISTING_LINES_MAX, LISTING_PROBLEM_BYTES_MAX, LISTING_PROBLEMS_MAX, RUNNER_FRAME_BYTES_MAX,
 };
 
 const LENGTH_BYTES: usize = 4;
@@ -204,7 +204,7 @@ fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(value: D
 #[derive(Debug, thiserror::Error)]
 pub enum ListingError {
     /// The frame is larger than the limit.
-    #[error("the list of tests holds a frame of {bytes} bytes, {LISTING_FRAME_BYTES_MAX} at most")]
+    #[error("the list of tests holds a frame of {bytes} bytes, {RUNNER_FRAME_BYTES_MAX} at most")]
     FrameTooLarge {
         /// Size that the frame states, in bytes.
         bytes: usize,
@@ -252,7 +252,7 @@ impl Receiver {
         let mut at = 0;
         while let Some(prefix) = self.unread[at..].first_chunk::<LENGTH_BYTES>() {
             let length = u32::from_be_bytes(*prefix) as usize;
-            if length > LISTING_FRAME_BYTES_MAX {
+            if length > RUNNER_FRAME_BYTES_MAX {
                 return Err(ListingError::FrameTooLarge { bytes: length });
             }
             let (begin, end) = (at + LENGTH_BYTES, at + LENGTH_BYTES + length);

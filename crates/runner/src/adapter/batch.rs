@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use muster_frameworks::adapter::Dialect;
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format};
+use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::matching::Matching;
 use super::tally::Tally;
@@ -19,7 +20,6 @@ use super::{Filled, crashed, filled, format_of, how, not_here, not_started, outp
 use crate::child::{End, Process};
 use crate::complain;
 use crate::limits::{BATCH_TAIL_BYTES_MAX, SETTLE_MAX, STRANGERS_TOLD_MAX};
-use crate::protocol::{Item, Outcome, Program, TestResult};
 use crate::runner::Runner;
 use crate::stream::{Step, Stream};
 
@@ -156,7 +156,7 @@ impl BatchProcess<'_> {
         for (name, (tally, lost)) in tallies {
             let Some(item) = self.waiting.remove(&name) else { continue };
             let mut result = tally.result(&item);
-            (result.wall_us, result.output_lost) = (tally.wall_us().unwrap_or(0), lost);
+            (result.wall_us, result.output_lost) = (tally.wall_us(), lost);
             self.tell(runner, name, item, result)?;
         }
         Ok(())
@@ -192,7 +192,7 @@ impl BatchProcess<'_> {
         let now = Instant::now();
         let elapsed_us = u64::try_from((now - self.since).as_micros()).unwrap_or(u64::MAX);
         self.since = now;
-        result.wall_us = case.wall_us.unwrap_or(elapsed_us);
+        result.wall_us = case.wall_us.or(Some(elapsed_us));
         result.output_lost = !output::add(&item, &case.output);
         self.tell(runner, name, item, result)
     }

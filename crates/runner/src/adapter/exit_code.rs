@@ -4,10 +4,10 @@ use std::io;
 use std::time::Instant;
 
 use muster_frameworks::adapter::Dialect;
+use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::{crashed, filled, how, not_started, output};
 use crate::child::{End, Process};
-use crate::protocol::{Item, Outcome, Program, TestResult};
 use crate::runner::Runner;
 
 /// Exit code of automake's tests if they cannot run here.
@@ -25,7 +25,7 @@ pub(super) fn execute(runner: &mut Runner, program: &Program, dialect: &Dialect,
         Err(error) => not_started(item, &command, &error),
     };
     output::measure(item, &mut result);
-    result.wall_us = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
+    result.wall_us = u64::try_from(since.elapsed().as_micros()).ok();
     runner.ended(result)?;
     runner.flush()
 }

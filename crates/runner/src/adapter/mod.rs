@@ -18,10 +18,11 @@ use muster_frameworks::adapter::template::{RESULTS_VARIABLE, Values, fill, fill_
 use muster_frameworks::adapter::{Dialect, Parse};
 use muster_frameworks::limits::ADAPTER_BATCH_BYTES_MAX;
 use muster_frameworks::parse::Format;
+use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use crate::child::End;
-use crate::protocol::{Item, Outcome, Program, TestResult};
 use crate::runner::Runner;
+use crate::unrunnable::not_here;
 
 /// Executes tests of an adapter and reports their results.
 pub(crate) fn execute(
@@ -90,11 +91,6 @@ fn format_of(dialect: &Dialect) -> Option<Format> {
         Parse::Printed(format) => Some(format),
         Parse::ExitCode | Parse::Junit => None,
     }
-}
-
-/// Returns the result of a test that could not be executed on this machine.
-fn not_here(item: &Item, why: String) -> TestResult {
-    TestResult { token: item.token, outcome: Outcome::Env, message: why, ..TestResult::default() }
 }
 
 fn not_started(item: &Item, program: &Program, error: &io::Error) -> TestResult {

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use muster_frameworks::parse::{Event, Reader};
-
-use crate::protocol::{Item, TestResult};
+use muster_frameworks::runner_protocol::{Item, TestResult};
 
 /// Opens the file for appending.
 pub(super) fn open(item: &Item) -> io::Result<File> {

@@ -8,13 +8,13 @@ use std::time::Instant;
 
 use muster_frameworks::adapter::{Dialect, Parse};
 use muster_frameworks::parse::{CaseEnd, Event, Format};
+use muster_frameworks::runner_protocol::{Item, Program, TestResult};
 
 use super::matching::Matching;
 use super::output::{self, Tee};
 use super::tally::{Tally, judge};
 use super::{Filled, filled, format_of, not_started, results};
 use crate::child::{End, Process};
-use crate::protocol::{Item, Program, TestResult};
 use crate::runner::Runner;
 use crate::stream::{Step, Stream};
 
@@ -57,7 +57,7 @@ pub(super) fn execute(runner: &mut Runner, program: &Program, dialect: &Dialect,
     };
     result.output_lost = heard.lost;
     output::measure(item, &mut result);
-    result.wall_us = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
+    result.wall_us = u64::try_from(since.elapsed().as_micros()).ok();
     runner.ended(result)?;
     runner.flush()
 }

@@ -1,11 +1,11 @@
 //! Collects the reports of a command about one test, in one case or in many.
 
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Expected};
+use muster_frameworks::runner_protocol::{Expectation, Item, Outcome, TestResult};
 
 use super::how;
 use crate::child::End;
 use crate::limits::NAMES_TOLD_MAX;
-use crate::protocol::{Expectation, Item, Outcome, TestResult};
 
 /// Summary of several cases, with the details that a result needs.
 #[derive(Debug, Default)]

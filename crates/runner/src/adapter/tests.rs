@@ -26,6 +26,7 @@ fn results(dialect: &str, argv: &[&str], ids: &[&str]) -> Vec<[String; 4]> {
         item: format!("a {id}"),
         output: dir.path().join(format!("{token}.output")).to_string_lossy().into_owned(),
         metrics: String::new(),
+        ..Item::default()
     });
     let dialect = Dialect::read(dialect).expect("a dialect");
     execute(&mut runner, &program, &dialect, false, items.collect()).expect("the keeper is there");

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::protocol::Program;
+use muster_frameworks::runner_protocol::Program;
 
 /// Arguments of the program that matter here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

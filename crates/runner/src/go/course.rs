@@ -5,17 +5,17 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format, GoWrites};
+use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::asked::Asked;
 use super::coverage;
 use super::test::{Stage, Test};
 use crate::child::End;
-use crate::libtest::not_here;
 use crate::limits::{GO_LATE_MAX, NOBODYS_BYTES_MAX, SETTLE_MAX};
 use crate::outputs::Held;
-use crate::protocol::{Item, Outcome, Program, TestResult};
 use crate::runner::Runner;
 use crate::stream::{Step, Stream};
+use crate::unrunnable::not_here;
 
 /// Exit code of a program if a test failed.
 const EXIT_FAILED: i32 = 1;
@@ -271,7 +271,7 @@ impl<'a> BatchProcess<'a> {
     /// Adds the coverage of all tests to the last result of a package.
     fn with_coverage(&self, mut result: TestResult) -> TestResult {
         let told = coverage::told_in(&self.nobodys).filter(|_| !self.alone);
-        result.properties.extend(told.map(|told| ("coverage", told)));
+        result.properties.extend(told.map(|told| ("coverage".to_owned(), told)));
         result
     }
 
@@ -344,7 +344,7 @@ impl<'a> BatchProcess<'a> {
         let program = self.program.argv.first().map_or("", String::as_str);
         for mut test in std::mem::take(self.tests).into_values() {
             test.begin(runner)?;
-            runner.ended(not_here(&test.item, &format!("{program} {why}")))?;
+            runner.ended(not_here(&test.item, format!("{program} {why}")))?;
         }
         runner.flush()
     }

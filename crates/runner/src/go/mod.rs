@@ -16,9 +16,9 @@ use std::io;
 use std::path::Path;
 
 use muster_frameworks::go::pattern;
+use muster_frameworks::runner_protocol::{Item, Program};
 
 use crate::limits::GO_NAMES_BYTES_MAX;
-use crate::protocol::{Item, Program};
 use crate::runner::Runner;
 use asked::Asked;
 use course::BatchProcess;

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use muster_frameworks::parse::{CaseEnd, CaseOutcome};
+use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
 use crate::limits::{BEGIN_HOLD_MAX, SUBTESTS_NAMED_MAX};
 use crate::outputs::Held;
-use crate::protocol::{Item, Outcome, TestResult};
 use crate::runner::Runner;
 
 /// Message of the reader for a test whose subtests give the reason for the failure.
@@ -142,7 +142,7 @@ impl Test {
         };
         let mut result = self.result(outcome);
         if let Some(go_us) = end.wall_us {
-            result.wall_us = result.wall_us.clamp(go_us.saturating_sub(ROUNDED_US), go_us + ROUNDED_US);
+            result.wall_us = result.wall_us.map(|us| us.clamp(go_us.saturating_sub(ROUNDED_US), go_us + ROUNDED_US));
         }
         if outcome != Outcome::Passed {
             let first = self.first.take().filter(|_| outcome == Outcome::Failed);
@@ -175,7 +175,7 @@ impl Test {
 
     fn result(&self, outcome: Outcome) -> TestResult {
         let running = if self.is_running() { self.since.elapsed() } else { Duration::ZERO };
-        let wall_us = u64::try_from((self.ran + running).as_micros()).unwrap_or(u64::MAX);
+        let wall_us = u64::try_from((self.ran + running).as_micros()).ok();
         TestResult { token: self.item.token, outcome, wall_us, ..TestResult::default() }
     }
 }
@@ -232,7 +232,7 @@ mod tests {
         test.subtest_ended(end("T/d", CaseOutcome::Passed, ""));
         let (_, result) = test.ended(&end("T", CaseOutcome::Failed, SUBTEST_FAILED), "/");
         assert_eq!((result.message.as_str(), result.line), ("a/b, c failed: got 1", 7));
-        assert_eq!(result.wall_us, 15_000, "what Go says, but for its rounding");
+        assert_eq!(result.wall_us, Some(15_000), "what Go says, but for its rounding");
     }
 
     #[test]

@@ -7,10 +7,11 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
+
 use super::{not_here, results};
 use crate::child::{End, Process};
 use crate::limits::{TAIL_BYTES_MAX, TRIM_BYTES_MAX};
-use crate::protocol::{Item, Outcome, Program, TestResult};
 use crate::runner::Runner;
 
 /// Source for the outcome of a test without a log.
@@ -67,12 +68,12 @@ pub(super) fn run(
     let mut process = match started {
         Ok(process) => process,
         Err(error) => {
-            return Ok(not_here(item, &format!("cannot start {}: {error}", program.argv[0])));
+            return Ok(not_here(item, format!("cannot start {}: {error}", program.argv[0])));
         }
     };
     let end = process.end_within(runner, time_max)?;
     let mut result = result(item, end, judged);
-    result.wall_us = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
+    result.wall_us = u64::try_from(since.elapsed().as_micros()).ok();
     Ok(result)
 }
 

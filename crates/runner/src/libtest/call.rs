@@ -4,8 +4,7 @@ use std::env;
 use std::path::Path;
 
 use muster_frameworks::cargo::harness_words::Words;
-
-use crate::protocol::Program;
+use muster_frameworks::runner_protocol::Program;
 
 /// Variable with the harness's number of threads. An argument overrides it.
 const THREADS_VARIABLE: &str = "RUST_TEST_THREADS";

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 use rustix::event::{PollFd, PollFlags, poll};
 
 use super::call::{Call, Scope};
@@ -17,7 +18,6 @@ use super::sections::{self, Wanted};
 use super::{Over, alone, not_here};
 use crate::child::{End, Process};
 use crate::limits::TAIL_BYTES_MAX;
-use crate::protocol::{Item, Outcome, TestResult};
 use crate::runner::Runner;
 
 /// Exit code of the harness when a test has failed.
@@ -48,7 +48,7 @@ pub(super) struct BatchProcess<'a> {
 struct Ended {
     item: Item,
     failed: bool,
-    wall_us: u64,
+    wall_us: Option<u64>,
     why: String,
     /// Output that bypassed the capture while the test ran beside others.
     past: Vec<u8>,
@@ -133,7 +133,7 @@ impl<'a> BatchProcess<'a> {
         let Some(item) = self.waiting.remove(&entry.name) else { return Ok(()) };
         self.begin(runner, &item)?;
         let since = self.flight.end(&entry.name);
-        let wall_us = u64::try_from(since.at.elapsed().as_micros()).unwrap_or(u64::MAX);
+        let wall_us = u64::try_from(since.at.elapsed().as_micros()).ok();
         let outcome = match entry.word {
             Word::Ok => Outcome::Passed,
             Word::Ignored => Outcome::Skipped,
@@ -259,7 +259,7 @@ impl<'a> BatchProcess<'a> {
         let mut result = TestResult {
             token: item.token,
             outcome: Outcome::Crashed,
-            wall_us: u64::try_from(since.at.elapsed().as_micros()).unwrap_or(u64::MAX),
+            wall_us: u64::try_from(since.at.elapsed().as_micros()).ok(),
             ..Default::default()
         };
         if self.alone {

@@ -7,6 +7,7 @@ use std::io;
 use std::time::Instant;
 
 use muster_frameworks::cargo::harness_words::Words;
+use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 use serde::Deserialize;
 
 use super::course::wait;
@@ -15,7 +16,6 @@ use super::log::Log;
 use super::not_here;
 use super::results::{add_output, bytes_of, ended_with, how, spoilt};
 use crate::child::{End, Process};
-use crate::protocol::{Item, Outcome, Program, TestResult};
 use crate::runner::Runner;
 
 /// Line of the log.
@@ -133,7 +133,7 @@ impl BatchProcess<'_> {
         let Some(item) = self.waiting.remove(&line.name) else { return Ok(()) };
         self.begin(runner, item.token)?;
         let since = self.flight.end(&line.name);
-        let wall_us = u64::try_from(since.at.elapsed().as_micros()).unwrap_or(u64::MAX);
+        let wall_us = u64::try_from(since.at.elapsed().as_micros()).ok();
         let outcome = match event {
             "ok" => Outcome::Passed,
             "ignored" => Outcome::Skipped,

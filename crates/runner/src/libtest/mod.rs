@@ -22,9 +22,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
+use muster_frameworks::runner_protocol::{Item, Program};
+
 use crate::limits::AGAIN_MAX;
-use crate::protocol::{Item, Outcome, Program, TestResult};
 use crate::runner::Runner;
+use crate::unrunnable::not_here;
 use call::{Call, Scope};
 use course::BatchProcess;
 use log::Log;
@@ -119,9 +121,4 @@ fn log_of<'a>(log: &'a mut Option<Log>, runner: &Runner) -> io::Result<&'a mut L
         Some(log) => Ok(log),
         none => Ok(none.insert(Log::create(&runner.dir.join(format!("log{}", runner.id)))?)),
     }
-}
-
-/// Returns the result of a test that could not be executed on this machine.
-pub(crate) fn not_here(item: &Item, why: &str) -> TestResult {
-    TestResult { token: item.token, outcome: Outcome::Env, message: why.to_owned(), ..TestResult::default() }
 }

@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
 use muster_frameworks::parse::panic::first_panic;
+use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
 use crate::child::End;
 use crate::limits::PANIC_SEARCH_BYTES_MAX;
-use crate::protocol::{Item, Outcome, TestResult};
 
 /// Returns the result of a failed test, with details from its output.
 pub(super) fn failure(item: &Item, why: &str) -> TestResult {

@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use super::complain;
-use super::main_loop::Keeper;
+use super::state::Keeper;
 use crate::system::cgroup;
 
 impl Keeper {

@@ -13,12 +13,14 @@ mod launch;
 mod link;
 mod main_loop;
 mod messenger;
+mod needs;
 mod orphans;
 mod output;
 mod requests;
 mod runner;
 mod spawn;
 mod start_check;
+mod state;
 mod sys;
 
 use std::ffi::OsString;
@@ -28,7 +30,7 @@ use std::process::ExitCode;
 
 use crate::limits::{OUTPUT_BYTES_MAX, SLOTS_MAX};
 use crate::system::gpus::Gpus;
-use main_loop::Keeper;
+use state::Keeper;
 
 /// Exit code for invalid arguments, which no worker passes.
 const USAGE: u8 = 2;

@@ -11,8 +11,8 @@ use muster_proto::v1::{Start, Stop, StopCause, keeper_event, keeper_request};
 use super::attempt::not_started;
 use super::complain;
 use super::launch::Launched;
-use super::main_loop::{Keeper, Now};
 use super::spawn::{Context, Failure, Means, spawn};
+use super::state::{Keeper, Now};
 use super::sys::c_string;
 use crate::recovery::kill_processes::cookie_value;
 

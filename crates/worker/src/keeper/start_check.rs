@@ -1,36 +1,8 @@
 //! Tracks free slots and GPUs. A process in a slot can take several slots, and GPUs for its exclusive use. It holds
 //! them until all of its processes have exited, whatever happens to its lease.
 
-use muster_proto::v1::Start;
-
-use super::main_loop::{Keeper, Slot};
-
-/// Slots and GPUs that a process needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Needs {
-    pub(super) slots: usize,
-    pub(super) gpus: usize,
-}
-
-impl Needs {
-    pub(super) fn of(start: &Start) -> Self {
-        Self { slots: start.slots.max(1) as usize, gpus: start.gpus as usize }
-    }
-}
-
-/// Slots and GPUs that the process in a slot holds. Not valid while there is no process.
-#[derive(Debug, Default)]
-pub(super) struct Held {
-    slots: usize,
-    /// Positions of the GPUs in the list of all GPUs.
-    gpus: Vec<usize>,
-}
-
-impl Held {
-    pub(super) fn needs(&self) -> Needs {
-        Needs { slots: self.slots, gpus: self.gpus.len() }
-    }
-}
+use super::needs::{Held, Needs};
+use super::state::{Keeper, Slot};
 
 /// Result of the check for free slots and GPUs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

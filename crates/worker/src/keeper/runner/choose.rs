@@ -2,8 +2,9 @@
 
 use muster_proto::v1::Start;
 
-use super::super::main_loop::{Keeper, Now};
-use super::super::start_check::{Needs, StartCheck};
+use super::super::needs::Needs;
+use super::super::start_check::StartCheck;
+use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
 use super::process::{Runner, Stage};
 

@@ -2,7 +2,7 @@
 
 use muster_proto::v1::Start;
 
-use super::super::main_loop::Keeper;
+use super::super::state::Keeper;
 use super::stretch::file_of;
 
 fn run_of(start: &Start) -> u64 {

@@ -4,15 +4,15 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use muster_frameworks::runner_protocol::{Expectation as TestExpectation, Outcome as TestOutcome, TestResult};
 use muster_proto::limits::MESSAGE_TEXT_BYTES_MAX;
 use muster_proto::v1::{Expectation, KeeperExited, KeyValue, Outcome, StopCause, TestDetail};
 
 use super::super::attempt::{Attempt, blank, not_started};
 use super::super::complain;
-use super::super::main_loop::{Keeper, Now};
+use super::super::state::{Keeper, Now};
 use super::process::{Current, Runner};
 use super::templates::printed_to;
-use super::wire::{TestExpectation, TestOutcome, TestResult};
 use crate::limits::{RUNNER_PRINTED_BYTES_MAX, RUNNER_PROPERTIES_BYTES_MAX};
 use crate::system::clock;
 use crate::system::signals;

@@ -6,17 +6,17 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use bytes::Bytes;
+use muster_frameworks::runner_protocol::{Batch, Item, KeeperMessage, Place, Program};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::{Start, TestProgram};
 
 use super::super::attempt::spawn_failed;
-use super::super::main_loop::{Keeper, Now};
+use super::super::needs::Needs;
 use super::super::spawn::Failure;
-use super::super::start_check::Needs;
+use super::super::state::{Keeper, Now};
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
 use super::process::{Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
-use super::wire::{Item, KeeperMessage, Place, Program};
 use crate::limits::{
     RUNNER_BATCH_ITEM_BYTES_MAX, RUNNER_CONNECT_MS_MAX, RUNNER_DEATHS_IDLE_MAX, RUNNER_HOLD_MS_MAX,
     RUNNER_TOGETHER_ITEM_BYTES_MAX,
@@ -139,17 +139,17 @@ impl Keeper {
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
         let paths: Vec<(String, String)> =
             batch.iter().map(|start| paths_of(start, &self.options.metrics_dir)).collect();
-        let items: Vec<Item<'_>> = batch
+        let items: Vec<Item> = batch
             .iter()
-            .zip(&paths)
+            .zip(paths)
             .map(|(start, (output, metrics))| {
                 let in_order = self.runners.doubtful.contains(&(run, start.token));
-                Item { token: start.token, item: &start.item, output, metrics, in_order, others }
+                Item { token: start.token, item: start.item.clone(), output, metrics, in_order, others }
             })
             .collect();
         let alone = runner.isolated || program.is_some_and(|program| program.alone);
         let program = program.map(|program| Program::of(program_of(first), program));
-        let told = hub.tell(runner.id, &KeeperMessage::Run { items: &items, program, alone });
+        let told = hub.tell(runner.id, &KeeperMessage::Run(Batch { items, program, alone }));
         (runner.wants, runner.holds_since_ms, runner.group) = (false, None, group);
         runner.told_drained = false;
         runner.stay = Stay::default();
@@ -264,7 +264,8 @@ impl Keeper {
             self.spawn_runner(slot, &runner, &run_id).map(|pid| Some(self.process(id, pid, now)))
         } else {
             let stdio = text_of(runner.stdio_path.as_os_str().as_bytes());
-            let place = Place { id, slot: slot as u64, slots: slots as u64, stdio: &stdio, cookie: &cookie, env: &env };
+            let env = env.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+            let place = Place { id, slot: slot as u64, slots: slots as u64, stdio, cookie, env };
             let tell =
                 if origin == Origin::Template { KeeperMessage::Serve(place) } else { KeeperMessage::Fork(place) };
             let told = self.runners.hub.as_mut().is_some_and(|hub| hub.tell(template_id, &tell));

@@ -7,10 +7,10 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
 use bytes::BytesMut;
+use muster_frameworks::runner_protocol::{Hello, KeeperMessage, RunnerMessage, frame};
 use rustix::io::{Errno, read, write};
 
 use super::super::complain;
-use super::wire::{self, Hello, KeeperMessage, RunnerMessage};
 use crate::limits::{READ_BYTES, RUNNER_BACKLOG_BYTES_MAX, RUNNER_STRANGERS_MAX, SOCKET_PATH_BYTES_MAX};
 
 /// A connection to a template or runner.
@@ -107,11 +107,11 @@ impl Hub {
     }
 
     /// Sends a message to a process. Returns true if the process is connected.
-    pub(super) fn tell(&mut self, id: u64, message: &KeeperMessage<'_>) -> bool {
+    pub(super) fn tell(&mut self, id: u64, message: &KeeperMessage) -> bool {
         let Some(connection) = self.connections.iter_mut().rev().find(|at| at.id == Some(id) && at.open) else {
             return false;
         };
-        if let Err(error) = wire::put(&mut connection.unsent, message) {
+        if let Err(error) = frame::put(&mut connection.unsent, message) {
             complain(&format!("cannot send to runner {id}: {error}"));
             connection.open = false;
             return false;
@@ -173,7 +173,7 @@ impl Connection {
 
     fn parse(&mut self, key: &str, heard: &mut Vec<Heard>) {
         loop {
-            match wire::take(&mut self.read) {
+            match frame::take(&mut self.read) {
                 Ok(None) => return,
                 Ok(Some(RunnerMessage::Hello(hello))) if hello.key == key => {
                     self.id = Some(hello.id);

@@ -5,6 +5,7 @@
 //! differs: [`ends`].
 
 mod choose;
+mod control;
 mod doubt;
 mod ends;
 mod feed;
@@ -15,23 +16,19 @@ mod stretch;
 mod suite;
 mod talk;
 mod templates;
-mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::os::fd::BorrowedFd;
 
-use muster_proto::v1::{Start, Stop, StopCause, keeper_event};
+use muster_frameworks::runner_protocol::KeeperMessage;
+use muster_proto::v1::{Start, StopCause};
 
 pub(super) use choose::Next;
 use hub::Hub;
 pub(super) use process::{Runner, Template};
 use suite::Suites;
-use wire::KeeperMessage;
 
-use super::attempt::{Attempt, not_started};
-use super::main_loop::{Keeper, Now};
-use crate::limits::{RUNNER_HOLD_MS_MAX, SESSION_OVER_MS};
+use super::attempt::Attempt;
 
 /// State of templates and runners that is not kept in the slots.
 #[derive(Default)]
@@ -109,75 +106,5 @@ impl Runners {
         } else if start.group > 0 {
             self.groups_that_go_on.remove(&(run, start.group));
         }
-    }
-}
-
-impl Keeper {
-    /// Returns the times at which runners need attention if nothing else happens, in milliseconds on the monotonic
-    /// clock.
-    pub(super) fn runners_due_ms(&self) -> impl Iterator<Item = u64> {
-        let runners = self.slots.iter().filter_map(|slot| slot.runner.as_ref());
-        // Runners get no answers while records are not yet written to the spool.
-        let answers = self.unspooled.is_empty();
-        runners.flat_map(move |runner| {
-            let stay = runner.stay.until_ms();
-            // Only one of the two counts: a time in the past would keep the keeper awake.
-            let hold = runner.holds_since_ms.map(|since| since + RUNNER_HOLD_MS_MAX).filter(|_| stay.is_none());
-            let left = !runner.stopping && self.runners.suites.waiting_of(runner.run) > 0;
-            let over = runner.session_over_ms.filter(|_| left).map(|since_ms| since_ms + SESSION_OVER_MS);
-            let answer = hold.into_iter().chain(stay).chain(runner.gathers.until_ms()).chain(over);
-            let answer = answer.filter(move |_| answers);
-            runner.expected_until_ms.into_iter().chain(answer)
-        })
-    }
-
-    /// Handles runners that have not connected in time.
-    pub(super) fn enforce_runners(&mut self, now: Now) -> io::Result<()> {
-        for slot in 0..self.slots.len() {
-            let Some(runner) = &self.slots[slot].runner else { continue };
-            if runner.expected_until_ms.is_some_and(|until| until <= now.monotonic_ms) {
-                self.runner_never_came(slot, "it did not connect in time")?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Stops a test that was handed to a runner. Returns true if there was one.
-    pub(super) fn stop_in_runner(&mut self, now: Now, stop: &Stop) -> io::Result<bool> {
-        for slot in &mut self.slots {
-            let Some(runner) = &mut slot.runner else { continue };
-            if let Some(start) = runner.reserved.take_if(|start| start.token == stop.token) {
-                self.link.push(keeper_event::Kind::Exited(not_started(&start)))?;
-                return Ok(true);
-            }
-            if runner.fed.iter().any(|start| start.token == stop.token) {
-                if !stop.unstarted_only {
-                    self.runners.revoked.insert(stop.token);
-                }
-                return Ok(true);
-            }
-            if let Some(current) = runner.current.iter_mut().find(|current| current.start.token == stop.token) {
-                current.revoked |= !stop.unstarted_only;
-                if let Some(process) = slot.attempt.as_mut().filter(|_| !stop.unstarted_only) {
-                    process.stop(StopCause::Revoked, now.monotonic_ms, stop.grace_ms);
-                }
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// Removes runners and templates whose processes have all ended.
-    pub(super) fn collect_runners(&mut self, now: Now) -> io::Result<()> {
-        for slot in 0..self.slots.len() {
-            let Some(process) = &self.slots[slot].attempt else { continue };
-            let over = !process.root_is_alive() && self.orphans.none_of(process);
-            if self.slots[slot].runner.is_none() || !over {
-                continue;
-            }
-            let process: Attempt = self.slots[slot].attempt.take().expect("looked at");
-            self.runner_over(slot, &process, now)?;
-        }
-        self.collect_templates()
     }
 }

@@ -6,7 +6,7 @@ use muster_frameworks::programs;
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::Start;
 
-use super::super::start_check::Needs;
+use super::super::needs::Needs;
 use crate::limits::RUNNER_BATCH_US_MIN;
 
 /// A runner that asks for tests.

@@ -4,11 +4,11 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
 use std::path::PathBuf;
 
+use muster_frameworks::runner_protocol::TestResult;
 use muster_proto::v1::Start;
 
 use super::super::attempt::Attempt;
 use super::super::spawn::Context;
-use super::wire::TestResult;
 use crate::limits::GROUP_WAIT_MS_MAX;
 
 /// Bit that marks the tokens of templates and runners. No lease has it.

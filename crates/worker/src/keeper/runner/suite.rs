@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use muster_frameworks::runner_protocol::KeeperMessage;
 use muster_proto::v1::{Start, keeper_event};
 
 use super::super::attempt::not_started;
-use super::super::main_loop::{Keeper, Now};
-use super::super::start_check::Needs;
+use super::super::needs::Needs;
+use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
 use super::process::{Current, Runner, Stage, Template};
 use super::stretch::{self, Pace, Stand, Waiting};
-use super::wire::KeeperMessage;
 use crate::limits::{SESSION_OVER_MS, STRETCH_LOW, SUITE_TURN_MS};
 
 /// Needs of a test that any runner of its suite can execute.

@@ -2,13 +2,13 @@
 
 use std::io;
 
+use muster_frameworks::runner_protocol::{Hello, Outcome, RunnerMessage, TestResult};
 use muster_proto::v1::{KeeperStarted, Start, StopCause, keeper_event};
 
 use super::super::attempt::{Attempt, not_started};
 use super::super::complain;
-use super::super::main_loop::{Keeper, Now};
+use super::super::state::{Keeper, Now};
 use super::process::{Current, Origin, Runner, Stage};
-use super::wire::{Hello, RunnerMessage, TestOutcome, TestResult};
 use crate::limits::RUNNER_RECONNECT_MS_MAX;
 use crate::system::clock;
 use crate::system::procfs;
@@ -72,7 +72,7 @@ impl Keeper {
             Some(RunnerMessage::Hello(hello)) => return self.runner_came(slot, now, &hello),
             Some(RunnerMessage::Want { items }) => self.runner_wants(slot, now, items),
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
-            Some(RunnerMessage::Result(result)) if result.outcome == TestOutcome::Elsewhere => {
+            Some(RunnerMessage::Result(result)) if result.outcome == Outcome::Elsewhere => {
                 return self.belongs_elsewhere(slot, now, &result);
             }
             Some(RunnerMessage::Result(result)) => {
@@ -282,7 +282,7 @@ struct Slotted<'a> {
 }
 
 impl<'a> Slotted<'a> {
-    fn of(slot: &'a mut super::super::main_loop::Slot) -> Self {
+    fn of(slot: &'a mut super::super::state::Slot) -> Self {
         Self { runner: slot.runner.as_mut(), process: slot.attempt.as_mut() }
     }
 }

@@ -8,17 +8,17 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use muster_frameworks::runner_protocol::KeeperMessage;
 use muster_proto::Bytes;
 use muster_proto::v1::{Prepare, RunContext, RunnerSpec, RunnersEnded, Start, StopCause, keeper_event};
 
 use super::super::attempt::Attempt;
 use super::super::complain;
-use super::super::main_loop::{Keeper, Now};
 use super::super::spawn::{Context, Means, failed, spawn};
+use super::super::state::{Keeper, Now};
 use super::super::sys::c_string;
 use super::hub::Hub;
 use super::process::{Origin, PROCESS_TOKEN_BIT, Stage, Template};
-use super::wire::KeeperMessage;
 use crate::limits::{RUNNER_STOP_MS_MAX, TEMPLATE_FINISH_MS_MAX};
 use crate::recovery::kill_processes::cookie_value;
 use crate::system::clock;

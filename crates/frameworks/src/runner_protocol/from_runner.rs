@@ -1,0 +1,175 @@
+//! Messages from a template or a runner to the keeper.
+
+use serde::{Deserialize, Serialize};
+
+use super::is_default;
+
+/// A message to the keeper.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum RunnerMessage {
+    /// The first message on each connection.
+    Hello(Hello),
+    /// A template has loaded its suite.
+    Ready {
+        /// Runners can be forked from the template.
+        fork: bool,
+        /// The template runs the tests itself.
+        #[serde(default)]
+        whole: bool,
+        /// Reason why it cannot be forked.
+        #[serde(default)]
+        why: String,
+    },
+    /// A template could not fork a runner.
+    ForkFailed {
+        /// Number of that runner.
+        id: u64,
+        /// The system's error.
+        why: String,
+    },
+    /// A runner asks for tests.
+    Want {
+        /// Maximum number of tests to send at once.
+        #[serde(default = "one")]
+        items: u32,
+    },
+    /// A test begins.
+    Start {
+        /// Token of its lease.
+        token: u64,
+    },
+    /// A test has ended.
+    Result(Box<TestResult>),
+}
+
+fn one() -> u32 {
+    1
+}
+
+/// Identity of a template or runner.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hello {
+    /// `template` or `runner`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub role: String,
+    /// Number that the keeper gave the process.
+    pub id: u64,
+    /// Secret that the keeper gave the process.
+    pub key: String,
+    /// Process id.
+    pub pid: i32,
+}
+
+/// Result of a test.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TestResult {
+    /// Token of its lease.
+    pub token: u64,
+    /// Outcome of the test.
+    pub outcome: Outcome,
+    /// Reason for a failure or skip, in one line.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub message: String,
+    /// `setup`, `call` or `teardown`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub phase: String,
+    /// File of the failure or skip.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub file: String,
+    /// Line in that file.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub line: u32,
+    /// Set if the test was expected to fail.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub expectation: Option<Expectation>,
+    /// Names and values that the test recorded.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub properties: Vec<(String, String)>,
+    /// Duration, if the runner knows it better than the keeper.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub wall_us: Option<u64>,
+    /// Processor time in user mode.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub user_us: u64,
+    /// Processor time in the kernel.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub sys_us: u64,
+    /// Largest resident set of the process so far.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub memory_peak_kib: u64,
+    /// Size of the test's output file.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub output_bytes: u64,
+    /// A part of the output could not be written.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub output_lost: bool,
+    /// The output is not complete yet. The same result is sent again with it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub more: bool,
+    /// Size of the runner's own output so far.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stdio_bytes: Option<u64>,
+    /// Later output of the runner does not belong to this test.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stdio_other: bool,
+    /// The test failed without the tests that are listed before it. It must run once more, after them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub doubtful: bool,
+    /// Reason why the framework has ended its session; no more tests may run.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stop: String,
+    /// Exit code of the process that ended with the test.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub exit_code: Option<i32>,
+    /// Signal that killed that process.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub signal: u32,
+    /// That process left a core dump.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub core_dumped: bool,
+}
+
+/// Outcome of a test.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    /// The test passed.
+    Passed,
+    /// The test failed.
+    Failed,
+    /// The framework skipped the test.
+    Skipped,
+    /// The test crashed the process in which it ran.
+    Crashed,
+    /// The test was in flight with others when their process died. It is not known which of them caused that.
+    Suspect,
+    /// The test needs something that can exist only once, and another runner holds it. The test must run there.
+    Elsewhere,
+    /// The test could not be executed on this machine.
+    #[default]
+    Env,
+}
+
+/// Result of a test that was expected to fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Expectation {
+    /// It failed.
+    Xfailed,
+    /// It passed.
+    Xpassed,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn result_may_lack_or_add_fields() {
+        let known = r#""type":"result","token":7,"outcome":"passed","expectation":"xfailed","properties":[["a","b"]]"#;
+        let read: RunnerMessage = serde_json::from_str(&format!(r#"{{{known},"new":1}}"#)).expect("a result");
+        assert_eq!(serde_json::to_string(&read).expect("JSON"), format!("{{{known}}}"));
+    }
+}

@@ -1,0 +1,14 @@
+//! Messages between a keeper and its runners, as `docs/runner-protocol.md` describes them. Both sides ignore fields that
+//! they do not know. pytest's runner has its own side, in `python/muster_pytest/wire.py`.
+
+pub mod frame;
+mod from_keeper;
+mod from_runner;
+
+pub use from_keeper::{Batch, Item, KeeperMessage, Place, Program};
+pub use from_runner::{Expectation, Hello, Outcome, RunnerMessage, TestResult};
+
+/// Most fields have their default value, and are left out of a message then.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
