@@ -13,9 +13,9 @@ use muster_client::{Access, Client};
 use muster_proto::v1::{CommandSpec, SealRun, TaskSpec, Verdict};
 
 use crate::environment::Environment;
-use crate::load;
 use crate::nodes::Nodes;
 use crate::report::{Figure, Report};
+use crate::requests;
 use crate::worker::Worker;
 
 /// Maximum time for a task to end.
@@ -69,7 +69,7 @@ impl DispatchBench {
         let (mut through, mut bare) = (Vec::new(), Vec::new());
         for number in 0..self.tasks {
             let run_id = format!("dispatch-{number}");
-            load::open(client, &run_id).await?;
+            requests::open(client, &run_id).await?;
             let started = opened(&pipe);
             let begun = Instant::now();
             client.add(add(&run_id, &pipe)).await?;

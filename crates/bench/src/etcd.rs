@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use tonic::codegen::http::Uri;
 
-use crate::load::{self, Outcome, Pace, Requester};
+use crate::load::{self, Outcome, Pace};
+use crate::requests::{self, Requester};
 use crate::wire::Wire;
 
 /// Maximum time for etcd to elect a leader.
@@ -199,7 +200,7 @@ impl Caller {
     }
 
     fn put(&mut self) -> Put {
-        Put { key: self.key(), value: vec![b'x'; load::TASK_BYTES] }
+        Put { key: self.key(), value: vec![b'x'; requests::TASK_BYTES] }
     }
 }
 

@@ -11,9 +11,9 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::environment::Environment;
-use crate::load;
 use crate::nodes::Nodes;
 use crate::report::{Figure, Report};
+use crate::requests;
 
 /// Number of writers, which continue despite failures.
 const WRITERS: usize = 4;
@@ -143,11 +143,11 @@ async fn write(
     tell: watch::Sender<Written>,
 ) -> anyhow::Result<()> {
     let client = Client::connect_tcp(&address, &Access::default()).await?;
-    load::open(&client, &run_id).await?;
+    requests::open(&client, &run_id).await?;
     let mut seq = 0;
     let mut silent_since = Instant::now();
     while !*stopped.borrow() {
-        match client.add(load::chunk(&run_id, seq, 1)).await {
+        match client.add(requests::chunk(&run_id, seq, 1)).await {
             Ok(_) => {
                 seq += 1;
                 silent_since = Instant::now();

@@ -18,6 +18,7 @@ mod overload;
 mod redundancy;
 mod relay;
 mod report;
+mod requests;
 mod run;
 mod scale;
 mod schedule;

@@ -12,9 +12,9 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::environment::Environment;
 use crate::light::Pool;
-use crate::load;
 use crate::nodes::Nodes;
 use crate::report::{Figure, Report};
+use crate::requests;
 
 /// Number of tasks in one request.
 const CHUNK_TASKS: u32 = 64;
@@ -221,13 +221,13 @@ impl Submitter {
             Some((run_id, seq)) => (run_id.clone(), *seq),
             None => {
                 let run_id = format!("{}-{}", self.name, self.runs);
-                load::try_open(&self.client, &run_id).await?;
+                requests::try_open(&self.client, &run_id).await?;
                 self.runs += 1;
                 (run_id, 0)
             }
         };
         let next = self.run.insert((run_id.clone(), seq));
-        self.client.add(load::chunk(&run_id, seq, CHUNK_TASKS)).await?;
+        self.client.add(requests::chunk(&run_id, seq, CHUNK_TASKS)).await?;
         next.1 += 1;
         if next.1 * CHUNK_TASKS >= RUN_TASKS {
             let seal = SealRun { run_id, tasks: next.1 * CHUNK_TASKS, ..SealRun::default() };

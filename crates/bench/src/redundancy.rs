@@ -12,6 +12,7 @@ use crate::floor;
 use crate::load::{self, Outcome, Pace, What};
 use crate::nodes::Nodes;
 use crate::report::{Figure, Report};
+use crate::requests;
 
 /// Arguments.
 #[derive(clap::Args, Debug)]
@@ -280,9 +281,9 @@ async fn memory(dir: &Path, count: usize) -> anyhow::Result<f64> {
         muster_client::Client::connect_tcp(&nodes.addresses()[leader], &muster_client::Access::default()).await?;
     for run in 0..2 {
         let run_id = format!("memory-{run}");
-        load::open(&client, &run_id).await?;
+        requests::open(&client, &run_id).await?;
         for seq in 0..50 {
-            client.add(load::chunk(&run_id, seq, 1_000)).await?;
+            client.add(requests::chunk(&run_id, seq, 1_000)).await?;
         }
     }
     let memory = nodes.memory_mib(leader);

@@ -13,9 +13,9 @@ use tokio::sync::watch;
 use tokio::time::Interval;
 
 use crate::environment::Environment;
-use crate::load;
 use crate::nodes::Nodes;
 use crate::report::{Figure, Report};
+use crate::requests;
 
 /// Number of tasks in one request while the cluster is filled.
 const CHUNK_TASKS: u32 = 500;
@@ -127,9 +127,9 @@ async fn fill(client: &Client, tasks: u32) -> anyhow::Result<()> {
     let each = tasks / RUNS / CHUNK_TASKS;
     let runs = futures::stream::iter(0..RUNS).map(|run| async move {
         let run_id = format!("scale-{run}");
-        load::open(client, &run_id).await?;
+        requests::open(client, &run_id).await?;
         for seq in 0..each {
-            client.add(load::chunk(&run_id, seq, CHUNK_TASKS)).await?;
+            client.add(requests::chunk(&run_id, seq, CHUNK_TASKS)).await?;
         }
         anyhow::Ok(())
     });
@@ -147,7 +147,7 @@ struct Writers {
 impl Writers {
     async fn open(client: &Client) -> anyhow::Result<Self> {
         for lane in 0..LANES {
-            load::open(client, &lane_name(lane)).await?;
+            requests::open(client, &lane_name(lane)).await?;
         }
         Ok(Self { client: client.clone(), next: vec![0; LANES as usize] })
     }
@@ -195,7 +195,7 @@ async fn write(
         if *stopped.borrow() {
             return Ok((latency, seq));
         }
-        client.add(load::chunk(&run_id, seq, 1)).await?;
+        client.add(requests::chunk(&run_id, seq, 1)).await?;
         latency.saturating_record(u64::try_from(due.elapsed().as_micros()).unwrap_or(u64::MAX));
         seq += 1;
     }

@@ -7,7 +7,7 @@ use muster_proto::v1::{AddTasks, AddTasksReply};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::load::{self, RUN_TASKS, Requester};
+use crate::requests::{self, RUN_TASKS, Requester};
 
 /// Submits one run after another, over one stream at a time.
 pub(crate) struct Streamer {
@@ -37,7 +37,7 @@ impl Streamer {
 impl Run {
     async fn send(&mut self, tasks: u32) -> anyhow::Result<()> {
         (self.sent, self.unanswered) = (self.sent + 1, self.unanswered + 1);
-        match self.chunks.send(load::chunk(&self.id, self.sent - 1, tasks)).await {
+        match self.chunks.send(requests::chunk(&self.id, self.sent - 1, tasks)).await {
             Ok(()) => Ok(()),
             // The reason for the failure is in the answers.
             Err(_) => loop {
@@ -74,7 +74,7 @@ impl Requester for Streamer {
         }
         self.runs += 1;
         let id = format!("{}-{}", self.name, self.runs);
-        load::open(&self.client, &id).await?;
+        requests::open(&self.client, &id).await?;
         let (chunks, sent) = mpsc::channel(self.window);
         let answers =
             self.client.add_stream(&id, ReceiverStream::new(sent)).await.context("no stream can be opened")?;

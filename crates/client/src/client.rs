@@ -7,9 +7,9 @@ use futures::Stream;
 use muster_proto::v1::{
     AddTasks, AddTasksReply, CancelRun, CancelRunReply, ChecksumReply, ChecksumRequest, ClusterChange, DrainReply,
     DrainRequest, GetRunRequest, ListRunsReply, ListRunsRequest, ListTasksReply, ListTasksRequest, ListTenantsRequest,
-    ListTokensRequest, ListWorkersRequest, NodesReply, NodesRequest, OpenRun, OpenRunReply, OutputRequest,
-    QuarantineReply, QuarantineRequest, RunSummary, SealRun, SealRunReply, SetTenantRequest, SetTokenRequest,
-    StatusReply, StatusRequest, TenantRow, Token, WatchEvent, WatchRequest, WhyReply, WhyRequest, WorkerRow,
+    ListTokensRequest, ListWorkersRequest, NodesReply, NodesRequest, OpenRun, OpenRunReply, QuarantineReply,
+    QuarantineRequest, RunSummary, SealRun, SealRunReply, SetTenantRequest, SetTokenRequest, StatusReply,
+    StatusRequest, TenantRow, Token, WatchEvent, WatchRequest, WhyReply, WhyRequest, WorkerRow,
 };
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
@@ -19,7 +19,6 @@ use crate::access::{Access, Authorize};
 use crate::connect::{connect_tcp, connect_unix};
 use crate::error::ClientError;
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::output::OutputReader;
 use crate::seen::Reading;
 use crate::stubs::cluster_client::ClusterClient;
 use crate::stubs::runs_client::RunsClient;
@@ -29,7 +28,7 @@ pub(crate) type Link = InterceptedService<Channel, Authorize>;
 /// A connected client. Clones share the connection.
 #[derive(Clone, Debug)]
 pub struct Client {
-    stub: RunsClient<Link>,
+    pub(crate) stub: RunsClient<Link>,
     /// The stub is created when it is needed, because clients are cloned often.
     link: Link,
     endpoint: Arc<str>,
@@ -173,17 +172,6 @@ impl Client {
     pub async fn watch(&self, request: WatchRequest) -> Result<Streaming<WatchEvent>, ClientError> {
         let asked = watching(&request.run_id);
         self.done(self.stub.clone().watch(request).await, &asked)
-    }
-
-    /// Returns a reader for the output of an attempt.
-    ///
-    /// # Errors
-    /// `NotFound` if there is no such attempt, `DataLoss` if its output is lost.
-    pub async fn output(&self, request: OutputRequest) -> Result<OutputReader, ClientError> {
-        let asked = format!("read the output of task {} of run {}", request.index, request.run_id);
-        let offset = request.offset;
-        let stream = self.done(self.stub.clone().output(request).await, &asked)?;
-        Ok(OutputReader::new(stream, self.clone(), asked, offset))
     }
 
     /// Returns the reason for the current state of a task.

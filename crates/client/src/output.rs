@@ -1,7 +1,7 @@
 //! Bytes of an attempt's output as they arrive, in order and without gaps.
 
 use muster_proto::Bytes;
-use muster_proto::v1::OutputChunk;
+use muster_proto::v1::{OutputChunk, OutputRequest};
 use tonic::Streaming;
 
 use crate::client::Client;
@@ -17,11 +17,20 @@ pub struct OutputReader {
     ended: bool,
 }
 
-impl OutputReader {
-    pub(crate) fn new(stream: Streaming<OutputChunk>, client: Client, asked: String, offset: u64) -> Self {
-        Self { stream, client, asked, offset, ended: false }
+impl Client {
+    /// Returns a reader for the output of an attempt.
+    ///
+    /// # Errors
+    /// `NotFound` if there is no such attempt, `DataLoss` if its output is lost.
+    pub async fn output(&self, request: OutputRequest) -> Result<OutputReader, ClientError> {
+        let asked = format!("read the output of task {} of run {}", request.index, request.run_id);
+        let offset = request.offset;
+        let stream = self.done(self.stub.clone().output(request).await, &asked)?;
+        Ok(OutputReader { stream, client: self.clone(), asked, offset, ended: false })
     }
+}
 
+impl OutputReader {
     /// Returns the offset of the next byte: where to continue after an error.
     pub fn offset(&self) -> u64 {
         self.offset

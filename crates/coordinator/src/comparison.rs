@@ -93,7 +93,7 @@ async fn ask(shared: &Shared, member: &Member, index: u64) -> Option<String> {
     let until = Instant::now() + Duration::from_millis(CHECKSUM_WAIT_MS_MAX);
     let every = Duration::from_millis(CHECKSUM_ASKED_EVERY_MS);
     while Instant::now() < until {
-        let channel = shared.forwarder.channel(shared.config.channels.as_ref(), &member.node.address).ok()?;
+        let channel = shared.pool.channel(shared.config.channels.as_ref(), &member.node.address).ok()?;
         let mut client = ClusterClient::new(channel);
         let asked = client.checksum(ChecksumRequest { at_index: index });
         if let Ok(Ok(reply)) = tokio::time::timeout(every, asked).await {

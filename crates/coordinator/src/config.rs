@@ -15,7 +15,7 @@ use crate::auth::guard::Guard;
 use crate::clock::{Clock, SystemClock};
 use crate::gauges::{HostGauges, ProcessGauges};
 use crate::limits::{BLOBS_BYTES_MAX, BLOBS_KEPT_MS, BLOBS_TENDED_MS, TICKS_PER_HEARTBEAT, WATCH_STALL_MS_MAX};
-use crate::net::forward::Channels;
+use crate::net::channels::Channels;
 
 /// Settings of a coordinator.
 #[derive(Clone)]

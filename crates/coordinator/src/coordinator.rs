@@ -18,7 +18,7 @@ use crate::leader::MainLoop;
 use crate::leader::event::{Event, Sources};
 use crate::leader::host_restart::{RecoverError, recover};
 use crate::limits::INBOX_EVENTS_MAX;
-use crate::net::serve::GrpcService;
+use crate::net::router::GrpcService;
 use crate::shared::{Inboxes, Shared};
 
 /// Why a coordinator could not be started.
@@ -39,7 +39,7 @@ pub enum StartError {
 pub struct Coordinator {
     pub(crate) shared: Arc<Shared>,
     /// Entry point for all connections, regardless of their source.
-    pub(crate) door: GrpcService,
+    pub(crate) router: GrpcService,
     main_loop: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -75,8 +75,8 @@ pub async fn start(
     if shared.config.tls.is_some() {
         tokio::spawn(certificate::watch(Arc::clone(&shared)));
     }
-    let door = GrpcService::new(&shared);
-    Ok(Coordinator { shared, door, main_loop: Mutex::new(Some(main_loop)) })
+    let router = GrpcService::new(&shared);
+    Ok(Coordinator { shared, router, main_loop: Mutex::new(Some(main_loop)) })
 }
 
 impl Coordinator {

@@ -47,7 +47,7 @@ pub use consensus::{ClusterChange, Consensus, ConsensusStatus, Leadership, Propo
 pub use coordinator::{Coordinator, StartError, start};
 pub use gauges::{HostGauges, ProcessGauges};
 pub use leader::host_restart::RecoverError;
-pub use net::forward::Channels;
+pub use net::channels::Channels;
 pub use net::listen;
 pub use net::serve::ServeError;
 

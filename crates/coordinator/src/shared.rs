@@ -19,8 +19,9 @@ use crate::leader::event::Event;
 use crate::leader::present::ConnectedSessions;
 use crate::limits::{ADD_STREAMS_MAX, HTTP1_CONNECTIONS_MAX, OUTPUT_STREAMS_MAX, WATCHES_MAX};
 use crate::net::admission::Admission;
-use crate::net::forward::{self, Forwarder};
+use crate::net::channels::ChannelPool;
 use crate::net::places::Places;
+use crate::net::retryable;
 use crate::pages::counters::Counters;
 use crate::query::{Answer, QueryError};
 use crate::watch::running::RunningTable;
@@ -41,7 +42,7 @@ pub(crate) struct Shared {
     pub(crate) config: Config,
     /// The name of this node.
     pub(crate) node: String,
-    pub(crate) forwarder: Arc<Forwarder>,
+    pub(crate) pool: Arc<ChannelPool>,
     pub(crate) blobs: Arc<Blobs>,
     pub(crate) signals: Signals,
     pub(crate) running: RunningTable,
@@ -64,9 +65,9 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(consensus: Arc<dyn Consensus>, config: Config, ways: Inboxes) -> Self {
-        let forwarder = Arc::<Forwarder>::default();
+        let pool = Arc::<ChannelPool>::default();
         let store = BlobStore::new(Arc::clone(&config.disk), config.data.clone(), config.blobs_bytes_max);
-        let blobs = Blobs::new(store, Arc::clone(&consensus), Arc::clone(&forwarder), config.channels.clone());
+        let blobs = Blobs::new(store, Arc::clone(&consensus), Arc::clone(&pool), config.channels.clone());
         let archive = DirArchive::new(Arc::clone(&config.disk), config.data.clone());
         let archive = Arc::new(archive.with_source(Arc::clone(&blobs) as Arc<dyn ArchiveSource>));
         let node = consensus.status().node;
@@ -75,7 +76,7 @@ impl Shared {
             counters: Counters::new(config.clock.monotonic()),
             checksums: Checksums::default(),
             node,
-            forwarder,
+            pool,
             blobs,
             consensus,
             config,
@@ -187,7 +188,7 @@ impl Shared {
     /// Waits until reads on this node see everything that any node has acknowledged (rule `linearizable`).
     pub(crate) async fn fresh(&self) -> Result<(), Status> {
         self.check_open()?;
-        self.consensus.fresh().await.map_err(|why| forward::retryable(Status::unavailable(why)))
+        self.consensus.fresh().await.map_err(|why| retryable(Status::unavailable(why)))
     }
 
     /// Like [`Shared::fresh`], for questions that only the leader can answer.
@@ -256,5 +257,5 @@ impl Shared {
 }
 
 fn not_leading() -> Status {
-    forward::retryable(Status::unavailable("this node is not the leader; retry, or ask another node"))
+    retryable(Status::unavailable("this node is not the leader; retry, or ask another node"))
 }

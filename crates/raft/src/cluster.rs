@@ -10,7 +10,7 @@ use openraft::{ChangeMembers, ServerState};
 
 use crate::handle::{NodeAddress, RaftHandle};
 use crate::limits::{CATCH_UP_ENTRIES_MAX, CATCH_UP_MS_MAX, CHANGE_MS_MAX, NODES_MAX, QUORUM_LOST_MS, TRANSFER_MS_MAX};
-use crate::peer::link;
+use crate::peer::handshake;
 use crate::peer::messages::{Purpose, Welcome, cluster_of};
 use crate::type_config::RaftNode;
 
@@ -86,7 +86,7 @@ impl RaftHandle {
     /// See [`ChangeError`].
     pub async fn add_node(&self, address: &str) -> Result<NodeAddress, ChangeError> {
         self.check_leads()?;
-        let (_, welcome) = link::connect(self.me(), address, 0, Purpose::Ask)
+        let (_, welcome) = handshake::connect(self.me(), address, 0, Purpose::Ask)
             .await
             .map_err(|error| ChangeError::Refused(format!("the node to add does not answer: {error}")))?;
         let node = RaftNode { name: welcome.name.clone(), address: address.to_owned() };

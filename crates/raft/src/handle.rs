@@ -26,11 +26,11 @@ use crate::limits::{
     QUORUM_LOST_MS,
 };
 use crate::peer::bootstrap::Formation;
-use crate::peer::handshake::LocalNode;
+use crate::peer::local_node::LocalNode;
 use crate::peer::{Dialled, PeerStream, server};
 use crate::reads::{self, ReadError, Reads};
-use crate::state_machine::{Marked, Shared};
-use crate::type_config::{EntryBytes, Raft, TypeConfig, position};
+use crate::state_machine::{Marked, Raft, Shared};
+use crate::type_config::{EntryBytes, TypeConfig, position};
 use crate::wal::Wal;
 
 /// The current term and leader, as this node knows them.
@@ -207,8 +207,8 @@ impl RaftHandle {
             snapshot: snapshot.map(|id| id.index()),
             purged: purged.max(now.purged).map(|id| id.index()),
             torn_bytes: *torn_bytes,
-            holds_back: me.restraint.holds_back(),
-            votes_withheld: me.restraint.withheld(),
+            holds_back: me.vote_guard.holds_back(),
+            votes_withheld: me.vote_guard.withheld(),
         }
     }
 

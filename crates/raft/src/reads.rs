@@ -14,10 +14,10 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::limits::{READ_INDEX_MS_MAX, READS_WAITING_MAX};
 use crate::peer::client::Peer;
-use crate::peer::handshake::LocalNode;
+use crate::peer::local_node::LocalNode;
 use crate::peer::messages::{ReadIndex, ReadIndexAsked};
-use crate::state_machine::Shared;
-use crate::type_config::{Raft, RaftNode};
+use crate::state_machine::{Raft, Shared};
+use crate::type_config::RaftNode;
 
 /// Reason why a read cannot be as fresh as required.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

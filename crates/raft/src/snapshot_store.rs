@@ -19,7 +19,10 @@ use crate::limits::SNAPSHOTS_KEPT;
 use crate::machine::Replica;
 use crate::membership::{MembershipRecord, PositionRecord};
 use crate::snapshot_file::{self, SnapshotHead};
-use crate::type_config::{LogId, Snapshot, SnapshotMeta, StoredMembership};
+use crate::type_config::{CommittedLeaderId, LogId, RaftNode, SnapshotMeta, StoredMembership};
+
+/// A stored snapshot, as the Raft library sees it.
+pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, RaftNode, SnapshotRef>;
 
 const SUFFIX: &str = ".snapshot";
 const DAMAGED_SUFFIX: &str = ".damaged";

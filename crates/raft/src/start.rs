@@ -28,11 +28,11 @@ use crate::limits;
 use crate::log_store::LogStore;
 use crate::peer::bootstrap::{self, Formation, PeerAddress};
 use crate::peer::client::Peers;
-use crate::peer::handshake::LocalNode;
-use crate::peer::{Dial, NoPeers, vote_guard};
+use crate::peer::local_node::LocalNode;
+use crate::peer::{Dial, NoPeers, catch_up};
 use crate::snapshot_store::SnapshotStore;
-use crate::state_machine::{Shared, StateMachine};
-use crate::type_config::{Raft, RaftNode};
+use crate::state_machine::{Raft, Shared, StateMachine};
+use crate::type_config::RaftNode;
 use crate::vote_file::VoteFile;
 use crate::vote_guard_file::VoteGuardFile;
 use crate::wal::{RaftLogWal, Wal};
@@ -267,8 +267,8 @@ async fn hold_back(
         return Ok(None);
     }
     tracing::warn!("the end of the log was cut off: this node does not vote until it has caught up");
-    me.restraint.begin();
-    let catching_up = vote_guard::watch(me.clone(), raft.clone(), file, failure.clone());
+    me.vote_guard.begin();
+    let catching_up = catch_up::watch(me.clone(), raft.clone(), file, failure.clone());
     Ok(Some(tokio::spawn(catching_up).abort_handle()))
 }
 

@@ -29,8 +29,11 @@ use crate::failure::Failure;
 use crate::limits::{APPLIED_BYTES_MAX, SNAPSHOT_NICENESS, STATE_MARKED_US};
 use crate::log_store::explain;
 use crate::machine::{self, Replica};
-use crate::snapshot_store::{SnapshotRef, SnapshotStore};
-use crate::type_config::{LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::snapshot_store::{Snapshot, SnapshotRef, SnapshotStore};
+use crate::type_config::{LogId, Payload, SnapshotMeta, StoredMembership, TypeConfig};
+
+/// The Raft library with this state machine.
+pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Data shared by the state machine and the handle.
 #[derive(Debug)]

@@ -52,8 +52,6 @@ pub(crate) type Entry = openraft::Entry<CommittedLeaderId, Payload>;
 pub(crate) type Membership = openraft::Membership<u64, RaftNode>;
 pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, u64, RaftNode>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, RaftNode>;
-pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, RaftNode, crate::snapshot_store::SnapshotRef>;
-pub(crate) type Raft = openraft::Raft<TypeConfig, crate::state_machine::StateMachine>;
 
 /// Converts a log id into the core's type.
 pub(crate) fn position(id: &LogId) -> LogPosition {

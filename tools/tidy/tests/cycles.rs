@@ -6,22 +6,6 @@ use std::path::{Path, PathBuf};
 use syn::visit::Visit;
 use syn::{ItemUse, UseTree};
 
-/// Pairs that exist. Remove a line when its pair is gone, and add none.
-const KNOWN: &[(&str, &str)] = &[
-    ("bench/load", "bench/stream"),
-    ("client/client", "client/output"),
-    ("coordinator/coordinator", "coordinator/net/serve"),
-    ("coordinator/net/forward", "coordinator/shared"),
-    ("raft/peer/handshake", "raft/peer/kept"),
-    ("raft/peer/handshake", "raft/peer/link"),
-    ("raft/peer/handshake", "raft/peer/vote_guard"),
-    ("raft/snapshot_store", "raft/type_config"),
-    ("raft/state_machine", "raft/type_config"),
-    ("runner/libtest", "runner/runner"),
-    ("worker/keeper/main_loop", "worker/keeper/runner"),
-    ("worker/keeper/main_loop", "worker/keeper/start_check"),
-];
-
 /// Module path below `src`; empty for the root of the crate.
 type Module = Vec<String>;
 
@@ -122,9 +106,5 @@ fn files_do_not_import_each_other() {
                 .map(|(one, other)| (format!("{name}/{one}"), format!("{name}/{other}"))),
         );
     }
-    let known: BTreeSet<_> = KNOWN.iter().map(|(one, other)| ((*one).to_owned(), (*other).to_owned())).collect();
-    let new: Vec<_> = found.difference(&known).collect();
-    assert!(new.is_empty(), "move what these files share into a file that imports neither: {new:#?}");
-    let gone: Vec<_> = known.difference(&found).collect();
-    assert!(gone.is_empty(), "remove these lines from KNOWN: {gone:#?}");
+    assert!(found.is_empty(), "move what these files share into a file that imports neither: {found:#?}");
 }

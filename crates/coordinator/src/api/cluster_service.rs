@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 
 use crate::consensus::ClusterChange;
 use crate::limits::CHECKSUMS_MAX;
-use crate::net::forward::retryable;
+use crate::net::retryable;
 use crate::shared::Shared;
 use crate::stubs::cluster_server::Cluster;
 

@@ -6,7 +6,7 @@ use tonic::Status;
 use crate::consensus::ProposeError;
 use crate::limits::PUSHBACK_MS_OVERLOADED;
 use crate::net::admission::with_pushback;
-use crate::net::forward::retryable;
+use crate::net::retryable;
 
 /// Reason why a command has no reply.
 #[derive(Clone, Debug)]

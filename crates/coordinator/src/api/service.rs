@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::api;
 use crate::auth::tenant::{Sight, Tenant};
-use crate::net::forward;
+use crate::net::retryable;
 use crate::output::OutputStream;
 use crate::shared::Shared;
 use crate::stubs::runs_server::Runs;
@@ -71,7 +71,7 @@ impl RunsService {
         let behind = |why: String| {
             let (node, applied) = (&self.shared.node, consensus.applied());
             let text = format!("{node} has applied entry {applied}, but its caller has seen entry {seen}: {why}");
-            forward::retryable(Status::unavailable(text))
+            retryable(Status::unavailable(text))
         };
         consensus.until_applied(seen).await.map_err(behind)?;
         Ok(Some(Freshness::Stale { applied: consensus.applied() }))

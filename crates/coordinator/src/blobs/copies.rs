@@ -20,14 +20,14 @@ use super::stream::{Claim, outgoing, receive};
 use crate::archive::ArchiveSource;
 use crate::consensus::Consensus;
 use crate::limits::{BLOB_ASK_MS_MAX, BLOB_COPY_MS_MAX};
-use crate::net::forward::{Channels, Forwarder};
+use crate::net::channels::{ChannelPool, Channels};
 use crate::stubs::blobs_client::BlobsClient;
 
 /// Blobs of a cluster, as one of its nodes sees them.
 pub(crate) struct Blobs {
     pub(crate) store: Arc<BlobStore>,
     consensus: Arc<dyn Consensus>,
-    forwarder: Arc<Forwarder>,
+    pool: Arc<ChannelPool>,
     channels: Option<Arc<dyn Channels>>,
     node: String,
     /// Files of the workspaces in the state, cached after the first read.
@@ -38,11 +38,11 @@ impl Blobs {
     pub(crate) fn new(
         store: Arc<BlobStore>,
         consensus: Arc<dyn Consensus>,
-        forwarder: Arc<Forwarder>,
+        pool: Arc<ChannelPool>,
         channels: Option<Arc<dyn Channels>>,
     ) -> Arc<Self> {
         let node = consensus.status().node;
-        Arc::new(Self { store, consensus, forwarder, channels, node, workspaces: Mutex::default() })
+        Arc::new(Self { store, consensus, pool, channels, node, workspaces: Mutex::default() })
     }
 
     /// Copies blobs of this node until a majority has them. Returns the number of copies. Unfinished copies then
@@ -265,7 +265,7 @@ impl Blobs {
     }
 
     fn client(&self, member: &Member) -> Result<BlobsClient<Channel>, String> {
-        let channel = self.forwarder.channel(self.channels.as_ref(), &member.node.address);
+        let channel = self.pool.channel(self.channels.as_ref(), &member.node.address);
         channel.map(BlobsClient::new).map_err(|status| status.message().to_owned())
     }
 

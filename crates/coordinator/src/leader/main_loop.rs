@@ -18,7 +18,7 @@ use super::{MainLoop, Sender};
 use crate::api::refusal::{End, Failure};
 use crate::consensus::{Leadership, ProposeError};
 use crate::limits::{ARCHIVE_SHUTDOWN_MS_MAX, INBOX_BATCH_EVENTS_MAX, SHUTDOWN_MS_MAX};
-use crate::net::forward::retryable;
+use crate::net::retryable;
 
 impl MainLoop {
     /// Runs until the coordinator ends, and tells all waiting callers the reason.

@@ -9,7 +9,7 @@ use super::MainLoop;
 use super::event::WorkerEvent;
 use super::outbox::Outbox;
 use crate::api::refusal::refused;
-use crate::net::forward::retryable;
+use crate::net::retryable;
 use crate::output::reads::{Reads, tell};
 use crate::output::request::{NoPart, Wanted};
 

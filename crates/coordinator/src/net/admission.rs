@@ -22,8 +22,8 @@ use crate::limits::{
     BUSY_PACE, PUSHBACK_MS_BUSY, PUSHBACK_MS_FULL, PUSHBACK_MS_OVERLOADED, SUBMISSION_BYTES_UNDER_WAY_MAX,
     SUBMISSIONS_UNDER_WAY_MAX,
 };
-use crate::net::forward;
 use crate::net::places::{Place, Places};
+use crate::net::retryable;
 use crate::pages::counters::Refused;
 
 /// Load level of this node, and the submissions of clients that are in progress.
@@ -173,7 +173,7 @@ impl Admission {
             "coordinator {node} has no room for {coming} MiB of files: {free} MiB are free on its disk, of which {reserve} MiB \
              must stay free: free some space, or try again later"
         );
-        Err(forward::retryable(with_pushback(Status::resource_exhausted(text), PUSHBACK_MS_FULL)))
+        Err(retryable(with_pushback(Status::resource_exhausted(text), PUSHBACK_MS_FULL)))
     }
 
     /// Returns the refusal for a full queue or for too many requests in progress.

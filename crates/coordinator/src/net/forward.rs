@@ -6,9 +6,6 @@
 //! single call, the next leader gets the call again, because every such call can be repeated. A stream ends when a
 //! different node becomes the leader: the old leader may be cut off and unable to end it.
 
-use std::collections::BTreeMap;
-use std::fmt::Debug;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -16,18 +13,17 @@ use futures::{FutureExt, Stream, StreamExt};
 use http_body::Frame;
 use http_body_util::{BodyStream, StreamBody};
 use muster_proto::{Bytes, READ, READ_STALE, RETRY_ELSEWHERE};
-use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::HeaderName;
 use tonic::codegen::{Service, http};
-use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 
 use crate::auth::tenant::Tenant;
 use crate::consensus::Leadership;
-use crate::limits::{CHANNELS_MAX, FORWARD_WAIT_MS_MAX};
+use crate::limits::FORWARD_WAIT_MS_MAX;
+use crate::net::retryable;
 use crate::shared::Shared;
 
 /// Header of a request that another node forwarded.
@@ -35,21 +31,6 @@ pub(crate) const FORWARDED: &str = "muster-forwarded";
 /// Header names that are looked up in every request or reply, in the form that the library compares.
 static FORWARDED_NAME: HeaderName = HeaderName::from_static(FORWARDED);
 static RETRY_ELSEWHERE_NAME: HeaderName = HeaderName::from_static(RETRY_ELSEWHERE);
-
-/// Makes channels to other coordinators. The host decides whether they are plain or encrypted.
-pub trait Channels: Debug + Send + Sync + 'static {
-    /// Returns a channel to the coordinator at `host:port`. The first call makes the connection.
-    ///
-    /// # Errors
-    /// If the address is invalid.
-    fn channel(&self, address: &str) -> Result<Channel, String>;
-}
-
-/// Marks a refusal that the next leader may not repeat.
-pub(crate) fn retryable(mut status: Status) -> Status {
-    status.metadata_mut().insert(RETRY_ELSEWHERE, MetadataValue::from_static("1"));
-    status
-}
 
 /// Node that answers a request.
 pub(crate) enum Answerer {
@@ -65,62 +46,37 @@ pub(crate) struct There {
     address: String,
 }
 
-/// Channels to current and former nodes.
-#[derive(Debug, Default)]
-pub(crate) struct Forwarder {
-    channels: Mutex<BTreeMap<String, Channel>>,
-}
-
-impl Forwarder {
-    /// Returns the node that answers: the current leader, or the next one after a short wait.
-    pub(crate) async fn answerer(&self, shared: &Shared, was_forwarded: bool) -> Result<Answerer, Status> {
-        if shared.is_leading() {
-            return Ok(Answerer::Here);
-        }
-        let mut leadership = shared.leadership();
-        // After its election, this node waits until it can act as the leader.
-        let other = |now: &Leadership| now.leader.as_ref().is_some_and(|leader| leader.name != shared.node);
-        let known = leadership.wait_for(|now| now.is_leader || other(now));
-        let known = tokio::time::timeout(Duration::from_millis(FORWARD_WAIT_MS_MAX), known);
-        let leader = tokio::select! {
-            biased;
-            end = shared.ended() => return Err(end.status()),
-            known = known => match known {
-                Ok(Ok(now)) if now.is_leader => return Ok(Answerer::Here),
-                Ok(Ok(now)) => now.leader.clone(),
-                Ok(Err(_)) | Err(_) => None,
-            },
-        };
-        let term = shared.leadership().borrow().term;
-        let why = match leader {
-            Some(leader) if !was_forwarded => {
-                let channel = self.channel(shared.config.channels.as_ref(), &leader.address)?;
-                return Ok(Answerer::There(There { channel, address: leader.address }));
-            }
-            // The forwarding node also knows the new leader, or will soon, and asks there.
-            Some(leader) => format!("{} is", leader.name),
-            None => "it does not know the leader".to_owned(),
-        };
-        let text = format!("this node is not the leader in term {term}, and {why}; retry, or ask another node");
-        Err(retryable(Status::unavailable(text)))
+/// Returns the node that answers: the current leader, or the next one after a short wait.
+pub(crate) async fn answerer(shared: &Shared, was_forwarded: bool) -> Result<Answerer, Status> {
+    if shared.is_leading() {
+        return Ok(Answerer::Here);
     }
-
-    /// Returns the channel to the coordinator at an address.
-    pub(crate) fn channel(&self, maker: Option<&Arc<dyn Channels>>, address: &str) -> Result<Channel, Status> {
-        let mut channels = self.channels.lock();
-        if let Some(channel) = channels.get(address) {
-            return Ok(channel.clone());
+    let mut leadership = shared.leadership();
+    // After its election, this node waits until it can act as the leader.
+    let other = |now: &Leadership| now.leader.as_ref().is_some_and(|leader| leader.name != shared.node);
+    let known = leadership.wait_for(|now| now.is_leader || other(now));
+    let known = tokio::time::timeout(Duration::from_millis(FORWARD_WAIT_MS_MAX), known);
+    let leader = tokio::select! {
+        biased;
+        end = shared.ended() => return Err(end.status()),
+        known = known => match known {
+            Ok(Ok(now)) if now.is_leader => return Ok(Answerer::Here),
+            Ok(Ok(now)) => now.leader.clone(),
+            Ok(Err(_)) | Err(_) => None,
+        },
+    };
+    let term = shared.leadership().borrow().term;
+    let why = match leader {
+        Some(leader) if !was_forwarded => {
+            let channel = shared.pool.channel(shared.config.channels.as_ref(), &leader.address)?;
+            return Ok(Answerer::There(There { channel, address: leader.address }));
         }
-        let Some(maker) = maker else {
-            return Err(Status::unavailable(format!("this node has no connection to the node at {address}")));
-        };
-        let channel = maker.channel(address).map_err(|why| Status::internal(format!("{address}: {why}")))?;
-        if channels.len() >= CHANNELS_MAX {
-            channels.clear();
-        }
-        channels.insert(address.to_owned(), channel.clone());
-        Ok(channel)
-    }
+        // The forwarding node also knows the new leader, or will soon, and asks there.
+        Some(leader) => format!("{} is", leader.name),
+        None => "it does not know the leader".to_owned(),
+    };
+    let text = format!("this node is not the leader in term {term}, and {why}; retry, or ask another node");
+    Err(retryable(Status::unavailable(text)))
 }
 
 /// Forwards a request unchanged. The future is boxed, so that requests answered on this node need no memory for it.

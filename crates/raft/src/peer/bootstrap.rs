@@ -17,14 +17,15 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::handshake::LocalNode;
+use super::local_node::LocalNode;
 use super::messages::{Purpose, Welcome, cluster_of};
-use super::{link, moves};
+use super::{handshake, moves};
 use crate::blocking::blocking;
 use crate::identity::Identity;
 use crate::limits::{FORMATION_POLL_MS, FORMATION_SAY_MS, LEADERLESS_MS};
 use crate::membership::{MembershipRecord, NodeRecord};
-use crate::type_config::{Raft, RaftNode};
+use crate::state_machine::Raft;
+use crate::type_config::RaftNode;
 
 /// Address of a coordinator to look for: `host:port`, or `name=host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +96,7 @@ async fn has_begun(raft: &Raft) -> bool {
 
 async fn ask(me: &Arc<LocalNode>, peers: &[PeerAddress]) -> Vec<Answer> {
     let asked = peers.iter().map(|peer| async move {
-        match link::connect(me, &peer.address, 0, Purpose::Ask).await {
+        match handshake::connect(me, &peer.address, 0, Purpose::Ask).await {
             Ok((_, welcome)) => Answer::There(Box::new(welcome), peer.address.clone()),
             Err(error) => Answer::Silent(error.to_string()),
         }
@@ -191,7 +192,7 @@ enum NextStep {
 
 /// Returns true if this member answers at the address that the cluster knows.
 async fn lives(me: &Arc<LocalNode>, known: &NodeRecord) -> bool {
-    let asked = link::connect(me, &known.address, 0, Purpose::Ask).await;
+    let asked = handshake::connect(me, &known.address, 0, Purpose::Ask).await;
     asked.is_ok_and(|(_, welcome)| welcome.incarnation == known.id)
 }
 

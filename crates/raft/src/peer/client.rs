@@ -24,10 +24,10 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use super::calls::{Asked, late};
 use super::frames;
-use super::handshake::LocalNode;
-use super::kept::{Asked, late};
 use super::link::{Link, Reader, Writer};
+use super::local_node::LocalNode;
 use super::messages::{
     Append, Appended, EntryRecord, Framed, Purpose, Transfer, Transferred, VoteAnswer, VoteAsked, VoteRecord, log_id,
     position_record,
@@ -35,8 +35,8 @@ use super::messages::{
 use super::transfer;
 use crate::limits::{APPENDS_IN_FLIGHT_MAX, PEER_ANSWER_MS_MAX, PEER_FRAME_BYTES_MAX};
 use crate::pace::{self, Pace};
-use crate::snapshot_store::SnapshotRef;
-use crate::type_config::{LogId, RaftNode, Snapshot, TypeConfig, Vote};
+use crate::snapshot_store::{Snapshot, SnapshotRef};
+use crate::type_config::{LogId, RaftNode, TypeConfig, Vote};
 
 type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 

@@ -18,13 +18,16 @@
 //! whom they expect. A stream to the wrong node, the wrong cluster or an earlier incarnation carries nothing.
 
 pub(crate) mod bootstrap;
+mod calls;
+pub(crate) mod catch_up;
 pub(crate) mod client;
 pub(crate) mod frames;
 pub(crate) mod handshake;
-mod kept;
 pub(crate) mod link;
+pub(crate) mod local_node;
 pub(crate) mod messages;
 mod moves;
+mod pool;
 mod refusals;
 pub(crate) mod server;
 pub(crate) mod transfer;

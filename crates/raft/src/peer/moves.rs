@@ -9,10 +9,11 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 
-use super::handshake::LocalNode;
+use super::local_node::LocalNode;
 use super::messages::{Welcome, cluster_of};
 use crate::limits::LEADERLESS_MS;
-use crate::type_config::{Raft, RaftNode};
+use crate::state_machine::Raft;
+use crate::type_config::RaftNode;
 
 fn nodes_of(raft: &Raft) -> BTreeMap<u64, RaftNode> {
     let metrics = raft.metrics();

@@ -12,8 +12,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 
 use super::frames::{self, Frame};
-use super::handshake::LocalNode;
 use super::link::{Reader, Writer, halves};
+use super::local_node::LocalNode;
 use super::messages::{
     Append, Appended, Framed, Hello, Purpose, ReadIndex, ReadIndexAsked, Refused, Transfer, Transferred, VoteAnswer,
     VoteAsked, VoteRecord, log_id, position_record,
@@ -22,8 +22,8 @@ use super::{Dialled, transfer, vote_guard};
 use crate::blocking::blocking;
 use crate::limits::{APPENDS_IN_FLIGHT_MAX, PEER_CONNECT_MS_MAX, PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX};
 use crate::pace::{self, Pace};
-use crate::state_machine::Shared;
-use crate::type_config::{Raft, TypeConfig, Vote};
+use crate::state_machine::{Raft, Shared};
+use crate::type_config::{TypeConfig, Vote};
 
 /// Serves one connection until it ends. The caller has already read its [`super::PEER_MAGIC`].
 pub(crate) async fn serve(me: Arc<LocalNode>, shared: Arc<Shared>, caller: Dialled) -> io::Result<()> {
@@ -79,7 +79,7 @@ async fn appends(raft: &Raft, me: Arc<LocalNode>, reader: Reader, mut writer: Wr
         if let (Ok(matched), Ok((vote, commit, pace))) = (&answer, commits.try_recv()) {
             // Only now it is certain that the sender is the leader.
             pace::set(pace);
-            me.restraint.matched(*matched, &vote, commit);
+            me.vote_guard.matched(*matched, &vote, commit);
         }
         bytes.clear();
         frames::encode(&appended(&answer), &mut bytes);
@@ -140,7 +140,7 @@ async fn answer<A: Framed>(writer: &mut Writer, answer: Result<A, String>) -> io
 
 async fn vote(raft: &Raft, me: &LocalNode, frame: Frame) -> io::Result<Result<VoteAnswer, String>> {
     let asked: VoteAsked = frame.message()?;
-    if !me.restraint.may_vote_for(log_id(asked.last.as_ref())) {
+    if !me.vote_guard.may_vote_for(log_id(asked.last.as_ref())) {
         return Ok(Err("this node truncated its log and has not caught up: it does not vote".into()));
     }
     let last = vote_guard::last_of(raft);

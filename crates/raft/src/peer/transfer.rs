@@ -19,9 +19,9 @@ use crate::blocking::blocking;
 use crate::disk::DiskFile;
 use crate::limits::{PEER_FRAME_BYTES_MAX, SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNK_MS_MAX, SNAPSHOT_CHUNKS_MAX};
 use crate::membership::MembershipRecord;
-use crate::snapshot_store::SnapshotRef;
-use crate::state_machine::Shared;
-use crate::type_config::{Raft, Snapshot, SnapshotMeta, Vote};
+use crate::snapshot_store::{Snapshot, SnapshotRef};
+use crate::state_machine::{Raft, Shared};
+use crate::type_config::{SnapshotMeta, Vote};
 
 /// Sends a snapshot. Returns the receiver's vote when the snapshot is installed there.
 pub(crate) async fn send(mut link: Link, vote: &Vote, snapshot: &Snapshot) -> io::Result<Vote> {

@@ -8,7 +8,6 @@
 //! with. Then the node asks the other voters. While *all* voters answer, a candidate whose log is as long as the
 //! longest one lacks no surviving entry. Such a candidate gets this node's vote.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -17,25 +16,20 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::handshake::LocalNode;
-use super::link;
-use super::messages::{Purpose, log_id};
-use crate::blocking::blocking;
-use crate::failure::Failure;
-use crate::limits::{FORMATION_POLL_MS, QUORUM_LOST_MS};
-use crate::type_config::{LogId, Raft, Vote};
-use crate::vote_guard_file::VoteGuardFile;
+use crate::limits::QUORUM_LOST_MS;
+use crate::state_machine::Raft;
+use crate::type_config::{LogId, Vote};
 
 /// Tracks whether this node must not vote or stand for election yet.
 #[derive(Debug, Default)]
 pub(crate) struct VoteGuard {
-    holds_back: AtomicBool,
+    pub(super) holds_back: AtomicBool,
     /// Number of votes that were withheld for this reason.
     withheld: AtomicU64,
     /// Last entry of the longest log and the time of that result, if every voter answered.
-    longest: Mutex<Option<(Option<LogId>, Instant)>>,
+    pub(super) longest: Mutex<Option<(Option<LogId>, Instant)>>,
     /// Notified when the node has caught up with a leader.
-    caught_up: Notify,
+    pub(super) caught_up: Notify,
 }
 
 impl VoteGuard {
@@ -79,61 +73,9 @@ impl VoteGuard {
     }
 }
 
-/// Waits until this node has caught up, or until no voter has a longer log. Then records on disk that the node votes
-/// again, and lets it vote.
-pub(crate) async fn watch(me: Arc<LocalNode>, raft: Raft, file: VoteGuardFile, failure: Failure) {
-    tokio::select! {
-        () = me.restraint.caught_up.notified() => {
-            tracing::info!("this node has caught up with the leader: it votes again");
-        }
-        () = has_the_longest(&me, &raft) => {
-            tracing::warn!("all voters answer and none has a longer log: this node votes again");
-        }
-    }
-    if let Err(error) = blocking(move || file.end()).await.flatten() {
-        failure.record(error);
-        return;
-    }
-    me.restraint.holds_back.store(false, Ordering::SeqCst);
-    raft.runtime_config().elect(true);
-}
-
-/// Asks the other voters until all answer and none has a longer log.
-async fn has_the_longest(me: &LocalNode, raft: &Raft) {
-    loop {
-        let longest = longest_of_all(me, raft).await;
-        *me.restraint.longest.lock() = longest.map(|longest| (longest, Instant::now()));
-        let own = last_of(raft);
-        if longest.is_some_and(|longest| own >= longest) && own.is_some() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(FORMATION_POLL_MS)).await;
-    }
-}
-
 /// Returns the last entry of this node's log.
 pub(crate) fn last_of(raft: &Raft) -> Option<LogId> {
     raft.data_metrics().borrow_watched().last_log
-}
-
-/// Returns the last entry of the longest log of the other voters; `None` unless all answer.
-async fn longest_of_all(me: &LocalNode, raft: &Raft) -> Option<Option<LogId>> {
-    let membership = raft.metrics().borrow_watched().membership_config.clone();
-    let own = *raft.node_id();
-    let others = membership.membership().voter_ids().filter(|id| *id != own);
-    let asked = others.map(|id| {
-        let address = membership.membership().get_node(&id).map(|node| node.address.clone()).unwrap_or_default();
-        async move {
-            let (_, welcome) = link::connect(me, &address, id, Purpose::Ask).await.ok()?;
-            (welcome.incarnation == id).then(|| log_id(welcome.last.as_ref()))
-        }
-    });
-    let answers = futures::future::join_all(asked).await;
-    let mut longest = last_of(raft);
-    for answer in answers {
-        longest = longest.max(answer?);
-    }
-    Some(longest)
 }
 
 #[cfg(test)]

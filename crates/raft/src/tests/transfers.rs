@@ -14,7 +14,8 @@ use crate::peer::frames;
 use crate::peer::link::{Link, halves};
 use crate::peer::messages::{Purpose, SnapshotOffer, SnapshotWanted, VoteRecord, Welcome, position_record};
 use crate::peer::transfer;
-use crate::type_config::{Snapshot, Vote};
+use crate::snapshot_store::Snapshot;
+use crate::type_config::Vote;
 use crate::{PeerAddress, RaftHandle, RaftOptions, start_member};
 
 /// Starts a node that waits for its cluster. Its only peer never answers.

@@ -1,35 +1,20 @@
-//! Open connections to other coordinators that wait for the next question.
+//! Sends single requests to other coordinators, over connections of the pool.
 //!
 //! The consensus library gives up a vote or a heartbeat whose answer takes too long. Dialling and waiting for the
 //! answer continue nevertheless. If the connection ended with the question, a new one would take several times as long.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use super::handshake::LocalNode;
-use super::link::{self, Link};
+use super::handshake;
+use super::link::Link;
+use super::local_node::LocalNode;
 use super::messages::{Framed, Purpose};
+use super::pool::Connections;
 use crate::limits::{PEER_ANSWER_MS_MAX, PEER_IDLE_MAX, PEER_REDIAL_MS};
-
-/// A coordinator and the purpose of a connection to it.
-type Way = (u64, i32);
-
-#[derive(Debug, Default)]
-pub(crate) struct Kept(Mutex<BTreeMap<Way, State>>);
-
-#[derive(Debug, Default)]
-struct State {
-    idle: Vec<Link>,
-    /// Time at which the latest connection that is not open yet was dialled.
-    dialled: Option<Instant>,
-    /// Reason why the last connection failed. Changes with every attempt.
-    told: watch::Sender<Option<Arc<io::Error>>>,
-}
 
 /// A question, with the node that should answer it and that node's address.
 pub(crate) struct Asked<Q> {
@@ -60,7 +45,7 @@ impl LocalNode {
     /// Prepares connections for the next leader: one for entries, one for heartbeats, one for votes.
     pub(crate) fn warm(self: &Arc<Self>, to: u64, address: &str) {
         for (purpose, wanted) in [(Purpose::Append, 2), (Purpose::Control, 1)] {
-            let mut ways = self.kept.0.lock();
+            let mut ways = self.pool.0.lock();
             let way = ways.entry((to, purpose.into())).or_default();
             way.idle.retain_mut(Link::is_idle);
             if way.idle.len() < wanted {
@@ -70,7 +55,7 @@ impl LocalNode {
     }
 
     pub(crate) fn keep(&self, to: u64, purpose: Purpose, link: Link) {
-        let mut ways = self.kept.0.lock();
+        let mut ways = self.pool.0.lock();
         let idle = &mut ways.entry((to, purpose.into())).or_default().idle;
         if idle.len() < PEER_IDLE_MAX {
             idle.push(link);
@@ -83,7 +68,7 @@ impl LocalNode {
         address: &str,
         purpose: Purpose,
     ) -> Result<Link, watch::Receiver<Option<Arc<io::Error>>>> {
-        let mut ways = self.kept.0.lock();
+        let mut ways = self.pool.0.lock();
         let way = ways.entry((to, purpose.into())).or_default();
         while let Some(mut link) = way.idle.pop() {
             if link.is_idle() {
@@ -95,7 +80,7 @@ impl LocalNode {
         Err(told)
     }
 
-    fn dial_beside(self: &Arc<Self>, way: &mut State, to: u64, address: &str, purpose: Purpose) {
+    fn dial_beside(self: &Arc<Self>, way: &mut Connections, to: u64, address: &str, purpose: Purpose) {
         // Do not wait for an attempt that hangs: the network may work again by now.
         if way.dialled.is_none_or(|at| at.elapsed() >= Duration::from_millis(PEER_REDIAL_MS)) {
             way.dialled = Some(Instant::now());
@@ -104,7 +89,7 @@ impl LocalNode {
     }
 
     async fn dial_for(self: Arc<Self>, to: u64, address: String, purpose: Purpose) {
-        let dialled = link::connect(&self, &address, to, purpose).await;
+        let dialled = handshake::connect(&self, &address, to, purpose).await;
         let failed = match dialled {
             Ok((link, _)) => {
                 self.keep(to, purpose, link);
@@ -112,7 +97,7 @@ impl LocalNode {
             }
             Err(error) => Some(Arc::new(error)),
         };
-        let mut ways = self.kept.0.lock();
+        let mut ways = self.pool.0.lock();
         let way = ways.entry((to, purpose.into())).or_default();
         way.dialled = None;
         way.told.send_replace(failed);

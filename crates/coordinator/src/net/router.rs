@@ -1,0 +1,211 @@
+//! Takes a request through the guard and the admission control, to its service or to the leader.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt};
+use muster_proto::APPLIED;
+use muster_proto::limits::MESSAGE_BYTES_MAX;
+use tokio::time::Instant;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::{Service, http};
+use tonic::server::NamedService;
+
+use crate::api::cluster_service::ClusterService;
+use crate::api::methods::{self, Route, Weight};
+use crate::api::service::RunsService;
+use crate::auth::audit::Asked;
+use crate::auth::guard;
+use crate::auth::tenant::Tenant;
+use crate::blobs::service::BlobsService;
+use crate::leader::worker_service::WorkersService;
+use crate::limits::{FORWARD_PAUSE_MS, FORWARD_WAIT_MS_MAX, REQUEST_MS_MAX};
+use crate::net::admission::Entry;
+use crate::net::forward::{self, Answerer, FRAME_HEADER_BYTES, Repeatable};
+use crate::pages::{self};
+use crate::shared::Shared;
+use crate::stubs::blobs_server::BlobsServer;
+use crate::stubs::cluster_server::ClusterServer;
+use crate::stubs::runs_server::RunsServer;
+use crate::stubs::workers_server::WorkersServer;
+
+/// All services, selected by the request path. Each coordinator has one instance, because the services count and number
+/// connections.
+struct Services {
+    shared: Arc<Shared>,
+    runs: RunsServer<RunsService>,
+    cluster: ClusterServer<ClusterService>,
+    blobs: BlobsServer<BlobsService>,
+    workers: WorkersServer<WorkersService>,
+}
+
+impl Services {
+    fn new(shared: &Arc<Shared>) -> Self {
+        let runs = RunsServer::new(RunsService::new(Arc::clone(shared)));
+        let workers = WorkersServer::new(WorkersService::new(Arc::clone(shared)));
+        let cluster = ClusterServer::new(ClusterService::new(Arc::clone(shared)));
+        let blobs = BlobsServer::new(BlobsService::new(Arc::clone(shared)));
+        Self {
+            shared: Arc::clone(shared),
+            runs: runs.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
+            workers: workers.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
+            cluster: cluster.max_decoding_message_size(MESSAGE_BYTES_MAX),
+            blobs: blobs.max_decoding_message_size(MESSAGE_BYTES_MAX),
+        }
+    }
+
+    /// Answers the request on this node.
+    async fn answer_here(&self, request: http::Request<Body>) -> http::Response<Body> {
+        let path = request.uri().path();
+        let service = path.strip_prefix('/').and_then(|path| path.split_once('/')).map_or("", |(service, _)| service);
+        let answered = if service == RunsServer::<RunsService>::NAME {
+            self.runs.clone().call(request).await
+        } else if service == WorkersServer::<WorkersService>::NAME {
+            self.workers.clone().call(request).await
+        } else if service == ClusterServer::<ClusterService>::NAME {
+            self.cluster.clone().call(request).await
+        } else if service == BlobsServer::<BlobsService>::NAME {
+            self.blobs.clone().call(request).await
+        } else {
+            return tonic::Status::unimplemented(format!("muster has no service {service:?} here")).into_http();
+        };
+        match answered {
+            Ok(mut response) => {
+                // A later read on another node can ask for at least this log position.
+                let mut applied = http::HeaderValue::from(self.shared.consensus.applied());
+                // This value changes with each response. In the HTTP/2 header compression table, it would only displace
+                // other headers.
+                applied.set_sensitive(true);
+                response.headers_mut().entry(&APPLIED_NAME).or_insert(applied);
+                response
+            }
+            Err(never) => match never {},
+        }
+    }
+
+    /// Answers the request on this node, or forwards it to the node that must answer.
+    async fn answer(self: Arc<Self>, mut request: http::Request<Body>) -> http::Response<Body> {
+        // gRPC requests always use POST.
+        if request.method() == http::Method::GET {
+            return pages::answer(&self.shared, request).boxed().await.map(Body::new);
+        }
+        if let Err(refused) = self.admit(&mut request) {
+            if let Some(audit) = &self.shared.config.audit {
+                audit.refused(Asked::of(&request, forward::was_forwarded(&request)), &refused);
+            }
+            return refused.into_http();
+        }
+        let Some(method) = methods::find(request.uri().path()) else { return self.answer_here(request).await };
+        let weight = method.weight;
+        if let Err(refused) = self.shared.admission.admit(weight, self.shared.is_leading()) {
+            return refused.into_http();
+        }
+        match method.route {
+            Route::Here => self.answer_here(request).await,
+            Route::Stream => {
+                let shared = &self.shared;
+                match forward::answerer(shared, forward::was_forwarded(&request)).await {
+                    Ok(Answerer::Here) => self.answer_here(request).await,
+                    Ok(Answerer::There(there)) => forward::pass_on(there, request, shared).await,
+                    Err(status) => status.into_http(),
+                }
+            }
+            route @ (Route::Read | Route::Streams | Route::Leader) => self.answer_again(request, route, weight).await,
+        }
+    }
+
+    fn admit(&self, request: &mut http::Request<Body>) -> Result<(), Status> {
+        guard::refuse_strangers(request)?;
+        let guard = self.shared.config.guard.as_ref();
+        guard.map_or(Ok(()), |guard| guard.admit(request, &|sha256| self.shared.token(sha256)))
+    }
+
+    /// Reads the whole request. Refuses a submission if other submissions leave no room for it.
+    async fn read(&self, request: http::Request<Body>, weight: Weight) -> Result<(Repeatable, Option<Entry>), Status> {
+        let admission = &self.shared.admission;
+        let tenant = request.extensions().get::<Tenant>().map(|tenant| tenant.name.as_str());
+        let mut entry =
+            matches!(weight, Weight::Submission | Weight::Addition).then(|| admission.enter(tenant)).transpose()?;
+        let reading = Repeatable::read(request, MESSAGE_BYTES_MAX + FRAME_HEADER_BYTES);
+        let late = |_| Status::deadline_exceeded(format!("the request did not arrive within {REQUEST_MS_MAX} ms"));
+        let request = tokio::time::timeout(Duration::from_millis(REQUEST_MS_MAX), reading).await.map_err(late)??;
+        if let Some(entry) = &mut entry {
+            admission.weigh(entry, request.bytes())?;
+        }
+        Ok((request, entry))
+    }
+
+    /// Answers the request. Repeats it while a change of leaders is in progress.
+    async fn answer_again(&self, request: http::Request<Body>, route: Route, weight: Weight) -> http::Response<Body> {
+        let shared = &self.shared;
+        let was_forwarded = forward::was_forwarded(&request);
+        let audited = shared.config.audit.as_ref().map(|audit| (audit, Asked::of(&request, was_forwarded)));
+        let (request, _entry) = match self.read(request, weight).await {
+            Ok(read) => read,
+            Err(status) => return status.into_http(),
+        };
+        let response = self.ask_until_answered(&request, route, was_forwarded).await;
+        if let Some((audit, asked)) = audited {
+            audit.answered(asked, request.message(), response.headers());
+        }
+        response
+    }
+
+    async fn ask_until_answered(
+        &self,
+        request: &Repeatable,
+        route: Route,
+        was_forwarded: bool,
+    ) -> http::Response<Body> {
+        let shared = &self.shared;
+        let until = Instant::now() + Duration::from_millis(FORWARD_WAIT_MS_MAX);
+        loop {
+            let answerer = match route {
+                Route::Read | Route::Streams if request.reads_stale() => Ok(Answerer::Here),
+                // The request is not forwarded, but a leader must confirm the read.
+                Route::Read => forward::answerer(shared, false).await.map(|_| Answerer::Here),
+                _ => forward::answerer(shared, was_forwarded).await,
+            };
+            let response = match answerer {
+                Ok(Answerer::Here) => self.answer_here(request.request()).await,
+                Ok(Answerer::There(there)) => forward::pass_on(there, request.request(), shared).await,
+                Err(status) => status.into_http(),
+            };
+            if !forward::is_retryable(&response) || was_forwarded || Instant::now() >= until {
+                return response;
+            }
+            tokio::time::sleep(Duration::from_millis(FORWARD_PAUSE_MS)).await;
+        }
+    }
+}
+
+/// [`APPLIED`], in the type that the HTTP library compares.
+static APPLIED_NAME: http::HeaderName = http::HeaderName::from_static(APPLIED);
+
+/// Adapter for the gRPC library, which needs a service for each connection and each request.
+#[derive(Clone)]
+pub(crate) struct GrpcService(Arc<Services>);
+
+impl GrpcService {
+    pub(crate) fn new(shared: &Arc<Shared>) -> Self {
+        Self(Arc::new(Services::new(shared)))
+    }
+}
+
+impl Service<http::Request<Body>> for GrpcService {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        Arc::clone(&self.0).answer(request).map(Ok).boxed()
+    }
+}
