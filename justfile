@@ -15,6 +15,7 @@ test:
 lint:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
+    tools/lint-python.sh
 
 # Many seeds of the simulator: just sim 0..100000
 sim seeds="0..20000":

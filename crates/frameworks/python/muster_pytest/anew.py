@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable
 from functools import partial
 from types import CodeType, FrameType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -77,7 +77,7 @@ def implementation(config: pytest.Config, code: CodeType) -> HookImpl | None:
 def configure(session: pytest.Session) -> str:
     """In a runner that has its `workerinput`. The name of the first plugin that cannot be a worker here; it stays as it was."""
     refusing = ""
-    manager = session.config.pluginmanager
+    manager: Any = session.config.pluginmanager
     # Hooks that a plugin adds are there already, and cannot be added twice.
     manager.add_hookspecs = partial(add_new_hooks, manager, manager.add_hookspecs)
     try:
@@ -112,7 +112,7 @@ def configure_one(session: pytest.Session, code: CodeType) -> str:
 
 def take_back(config: pytest.Config, code: CodeType) -> list[tuple[object, str | None, dict[str, object]]]:
     """Unregisters what a hook registered, and takes it out of `config`."""
-    taken = []
+    taken: list[tuple[object, str | None, dict[str, object]]] = []
     for plugin in noted.registered.get(code, ()):
         name = config.pluginmanager.get_name(plugin)
         if name is None:
@@ -156,7 +156,7 @@ def refusal(session: pytest.Session, worker_input: Callable[[], dict[str, object
     pid = forking.fork()
     if pid == 0:
         try:
-            session.config.workerinput, session.config.workeroutput = worker_input(), {}
+            vars(session.config).update(workerinput=worker_input(), workeroutput={})
             os.write(writing, configure(session).encode("utf-8", "replace")[: limits.MESSAGE_CHARS_MAX])
         finally:
             os._exit(0)

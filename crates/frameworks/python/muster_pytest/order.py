@@ -36,7 +36,7 @@ class Found:
         self.files: dict[str, str] = {}
         self.classes: dict[pytest.Item, str] = {}
         # Marks of modules and classes: looked up once for all of their tests.
-        self.inherited: dict[pytest.Collector | None, list[pytest.Mark]] = {None: []}
+        self.inherited: dict[pytest.Item | pytest.Collector | None, list[pytest.Mark]] = {None: []}
         self.all_files: set[str] = set()
         self.named: set[str] = set()
         self.dependent: set[str] = set()
