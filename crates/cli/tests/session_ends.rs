@@ -50,9 +50,11 @@ import multiprocessing, threading, time
 def test_process(): multiprocessing.get_context('fork').Process(target=time.sleep, args=(1000,), name='left').start()
 def test_thread(): threading.Thread(target=time.sleep, args=(1000,), name='lost').start()
 ";
-    let Some(suite) = Suite::new(&[("test_a.py", tests)]) else { return };
-    let done = suite.muster(&["--slots", "1"]).exits(0).says("2 selected = 2 passed");
-    done.says("stopped what tests had left running: process left").says("running: thread lost");
+    for slots in ["1", "2"] {
+        let Some(suite) = Suite::new(&[("test_a.py", tests)]) else { return };
+        let done = suite.muster(&["--slots", slots]).exits(0).says("2 selected = 2 passed");
+        done.says("stopped what tests had left running: ").says("process left").says("thread lost");
+    }
 }
 
 /// Another process hosts the coordinator, and its worker runs the tests.

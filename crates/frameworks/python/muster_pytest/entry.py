@@ -38,9 +38,11 @@ def run(arguments):
     if plugin.held is not None:
         plugin.held.release()
     if plugin.runner is not None:
-        processes.tell(processes.end_left())
+        left = processes.end_left()
         if not plugin.whole:
+            plugin.runner.journal.keep_left(left + processes.threads_left(plugin.runner, pools=False))
             leave(exit_code_of_runner(plugin, code))
+        processes.tell(left)
     if plugin.template is not None:
         code = plugin.template.exit_code(code)
     elif not plugin.listener.done:

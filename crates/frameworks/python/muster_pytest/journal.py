@@ -148,6 +148,10 @@ class Journal:
         if self.size:
             self.append({"output": dict(workeroutput)})
 
+    def keep_left(self, names: list[str]) -> None:
+        if names:
+            self.append({"left": names})
+
     def append(self, record):
         if not self.path:
             return

@@ -18,7 +18,7 @@ from muster_pytest import limits
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from muster_pytest.whole import WholeSession
+    from muster_pytest.runner import Runner
 
 _kill, _poll, _open = os.kill, select.poll, open
 # Between two looks at one that is waited for.
@@ -76,11 +76,15 @@ def end_left() -> list[str]:
     return told
 
 
-def threads_left(runner: WholeSession | None) -> list[str]:
+def threads_left(runner: Runner | None, pools: bool = True) -> list[str]:
     """Threads that still run, of those that tests have started, for which Python would wait when it exits."""
     if runner is None:
         return []
     left = [thread for thread in threading.enumerate() if not thread.daemon and thread not in runner.threads]
+    if not pools:
+        # Python itself ends the threads of an executor when it exits.
+        pooled = getattr(sys.modules.get("concurrent.futures.thread"), "_threads_queues", ())
+        left = [thread for thread in left if thread not in pooled]
     for thread in left:
         thread.join(limits.LEFT_END_S / len(left))
     return [f"thread {thread.name}" for thread in left if thread.is_alive()]

@@ -4,6 +4,7 @@ import faulthandler
 import os
 import resource
 import sys
+import threading
 import time
 import traceback
 from collections import deque
@@ -70,6 +71,7 @@ class Runner:
         # It runs nothing more, and the keeper knows: what it is given still is somebody else's.
         self.leaving = False
         self.failures = 0
+        self.threads = threading.enumerate()
         # When nothing was in flight last.
         self.used = usage()
         # Of the test in flight.

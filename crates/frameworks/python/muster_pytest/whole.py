@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from typing import TYPE_CHECKING
 
 from muster_pytest import capture, child
@@ -41,7 +40,6 @@ class WholeSession(Runner):
         self.connection = connection
         self.sequence = None
         # Those of the suite itself: Python waits for them when it exits.
-        self.threads = threading.enumerate()
         self.output = capture.Moved(session.config, context.stdio)
         capture.write_through()
         self.guard(child.show_stacks(session.config))
