@@ -111,3 +111,13 @@ fn run_killed_during_build_resumes() {
 fn finished(sandbox: &Sandbox) -> Vec<serde_json::Value> {
     sandbox.json("tasks r --state ended --output json")
 }
+
+#[test]
+fn later_packages_get_the_needs() {
+    let sandbox = project();
+    sandbox.write("go-on", "");
+    // The second command lists all tests at once, and compares them with those of the run.
+    for name in ["first", "second"] {
+        start(&sandbox, name, "run --framework go --run-id r --needs os=linux").wait().exits(0).says("2 passed");
+    }
+}

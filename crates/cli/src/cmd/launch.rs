@@ -92,6 +92,7 @@ async fn choose(
         Goal::Rerun { tasks, headline } => (std::mem::take(tasks), std::mem::take(headline)),
         Goal::Run { needs, .. } => {
             Need::apply(needs, &mut selected.tasks);
+            selected.more.iter_mut().for_each(|growing| growing.needs.clone_from(needs));
             if draft.sends_files() {
                 Need::apply(&workspace::needs::of(&selected.built), &mut selected.tasks);
             }

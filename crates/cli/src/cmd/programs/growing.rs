@@ -8,6 +8,7 @@ use muster_frameworks::go::Stop;
 use muster_proto::v1::TaskSpec;
 use tokio::sync::mpsc;
 
+use crate::args::needs::Need;
 use crate::exit_code::Failure;
 use crate::out;
 
@@ -30,11 +31,13 @@ pub(in super::super) struct Growing {
     /// Directory for the files that are kept of the build.
     dir: PathBuf,
     news: mpsc::Receiver<News>,
+    /// Requirements that all further tasks get.
+    pub(in super::super) needs: Vec<Need>,
 }
 
 impl Growing {
     pub(super) fn new(stop: Stop, dir: PathBuf, news: mpsc::Receiver<News>) -> Self {
-        Self { stop, dir, news }
+        Self { stop, dir, news, needs: Vec::new() }
     }
 
     /// Returns the handle that stops the build early.
@@ -45,7 +48,11 @@ impl Growing {
     /// Waits for the next event.
     pub(in super::super) async fn next(&mut self) -> News {
         let broken = || News::End(Err(Failure::collect("the build stopped reporting before it ended")));
-        self.news.recv().await.unwrap_or_else(broken)
+        let mut news = self.news.recv().await.unwrap_or_else(broken);
+        if let News::Tasks(tasks) = &mut news {
+            Need::apply(&self.needs, tasks);
+        }
+        news
     }
 
     /// Returns the first tasks, or `None` if the build ends without any. Until then the output of the build goes to
