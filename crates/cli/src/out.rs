@@ -36,5 +36,5 @@ pub(crate) fn put_json(kind: &str, body: impl Serialize) -> Result<(), Failure> 
 
 /// Writes a message to standard error. Ignores errors, because there is no other place to report them.
 pub(crate) fn complain(text: &str) {
-    let _ = writeln!(io::stderr().lock(), "muster: {}", sanitise::paragraph(text));
+    let _ = writeln!(io::stderr().lock(), "muster: {}", sanitise::paragraph(&muster_input::masked(text)));
 }

@@ -381,3 +381,14 @@ fn workspace_uses_free_original_path() {
     }
     assert_eq!(fs::read_to_string(inner.join("data.txt")).expect("there"), "inner\n", "the user's own");
 }
+
+#[test]
+fn git_hook_sends_no_ignored_file() {
+    let rig = Rig::new(1, 1);
+    rig.write("sub/muster.toml", "");
+    rig.write("sub/secret.log", "");
+    let line = rig.commands("test -e muster.toml && ! test -e secret.log\n") + " --workspace snapshot";
+    let mut command = rig.sandbox.muster(rig.nodes.line(&line).split(' '));
+    command.current_dir(rig.project().join("sub")).env("GIT_DIR", rig.project().join(".git"));
+    rig.sandbox.start_command("run", command).wait().exits(0);
+}

@@ -6,7 +6,7 @@ use std::path::Path;
 use muster_input::text::without_mark;
 use muster_proto::limits::RUN_TASKS_MAX;
 
-use crate::command_task::at;
+use crate::command_task::{at, is_open};
 use crate::error::{LineProblem, ListError};
 use crate::limits::LINE_BYTES_MAX;
 
@@ -20,7 +20,7 @@ pub(crate) struct Line {
 pub(crate) fn lines_of(path: &Path, text: &[u8]) -> Result<Vec<Line>, ListError> {
     let mut lines: Vec<Line> = Vec::new();
     let mut goes_on = false;
-    for (number, raw) in (1..).zip(text.split(|byte| *byte == b'\n')) {
+    for (number, raw) in (1..).zip(text.split(|byte| *byte == b'\n').flat_map(split_at_returns)) {
         let raw = if goes_on { raw } else { without_mark(raw) };
         if !goes_on && is_passed_over(raw) {
             continue;
@@ -44,6 +44,12 @@ pub(crate) fn lines_of(path: &Path, text: &[u8]) -> Result<Vec<Line>, ListError>
     }
     lines.retain(|line| !line.text.is_empty());
     Ok(lines)
+}
+
+/// Splits a line of a file with mixed line ends. A carriage return in quotes is an argument, and the line stays whole.
+fn split_at_returns(line: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let splits = line.split(|byte| *byte == b'\r').all(|part| is_passed_over(part) || !is_open(part));
+    line.split(move |byte| splits && *byte == b'\r')
 }
 
 fn is_passed_over(line: &[u8]) -> bool {

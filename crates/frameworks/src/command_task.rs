@@ -28,9 +28,15 @@ pub(crate) fn plain_task(text: &[u8], shell: bool) -> Result<(String, Vec<Bytes>
 pub(crate) fn named(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let tab = text.iter().position(|byte| *byte == b'\t')?;
     let (name, command) = (text[..tab].trim_ascii(), text[tab + 1..].trim_ascii());
-    let follows = !name.is_empty() && !command.is_empty() && !command.starts_with(b"#");
+    let follows = !name.is_empty() && !command.is_empty() && !continues(name, command);
     let in_quotes = is_open(&text[..tab]) && !is_open(text);
     (follows && !in_quotes).then_some((name, command))
+}
+
+/// Returns true if the text after a tab is a comment, an option, a redirection or another part of the same command.
+fn continues(before: &[u8], after: &[u8]) -> bool {
+    matches!(before, [.., b'&' | b'|' | b';'])
+        || matches!(after, [b'#' | b'-' | b'&' | b'|' | b';' | b'<' | b'>', ..] | [b'0'..=b'9', b'<' | b'>', ..])
 }
 
 /// Returns true if the text contains an unclosed quote.

@@ -35,14 +35,18 @@ pub(crate) fn form_of(path: &Path, text: &[u8]) -> Option<Form> {
         Some("json") => return Some(Form::Whole),
         _ => {}
     }
-    let text = text.trim_ascii_start();
+    let mut text = text.trim_ascii_start();
+    while text.starts_with(b"#") {
+        text = text[memchr::memchr(b'\n', text)?..].trim_ascii_start();
+    }
     let [open @ (b'{' | b'['), rest @ ..] = text else { return None };
     let rest = rest.trim_ascii_start();
     // `[ -e file ]` is a command. `{"shell": ...` and a bracket at the end of a line are JSON.
     let ends_line = text.get(1) == Some(&b'\n');
     let is_object = |text: &[u8]| text.starts_with(b"{") && text[1..].trim_ascii_start().starts_with(b"\"");
     let is_list = || str::from_utf8(text).is_ok_and(|text| Values::of(text).next().is_some_and(|value| value.is_ok()));
-    (ends_line || is_object(text) || (*open == b'[' && (is_object(rest) || is_list()))).then_some(Form::Whole)
+    (ends_line || is_object(text) || (*open == b'[' && (is_object(rest) || text.starts_with(b"[\"") || is_list())))
+        .then_some(Form::Whole)
 }
 
 /// Task as it is written in the file.
@@ -163,7 +167,10 @@ fn read_entry(source: &Source, value: &Value) -> Result<Entry, FileError> {
         name: section.text("name")?.map(|name| bounded(printable(name.trim().as_bytes()))),
         argv,
         described: printable(described.as_bytes()),
-        cwd: section.text("cwd")?.map(|dir| PathBuf::from(dir.as_ref())),
+        cwd: match section.text("cwd")? {
+            Some(dir) if Path::new(dir.as_ref()).starts_with("~") => section.file("cwd")?,
+            dir => dir.map(|dir| PathBuf::from(dir.as_ref())),
+        },
         env: variables(&section)?,
         timeout_ms: u64::try_from(timeout).unwrap_or(u64::MAX),
         priority: section.integer("priority", i64::from(i32::MIN)..=i64::from(i32::MAX))?.unwrap_or(0),

@@ -271,3 +271,27 @@ fn converted_json_values_are_accepted() {
     }
     assert_eq!(argv(&json(r#"{"argv":["test",8080,"-eq",8e3]}"#).expect("listed")[0]), ["test", "8080", "-eq", "8e3"]);
 }
+
+#[test]
+fn tab_inside_a_command_is_no_name() {
+    for line in ["false\t> /dev/null", "false\t2>&1", "false &&\techo hi", "false\t| cat", "ls\t-l"] {
+        let tasks = from_cmds_file(&Scratch::new().file("jobs.txt", line), true).expect("listed");
+        assert_eq!(argv(&tasks[0])[2], line);
+    }
+}
+
+#[test]
+fn mixed_line_ends_lose_no_command() {
+    let tasks = plain("# it's old\recho a\rfalse\nprintf 'a\rb'\n").expect("listed");
+    assert_eq!(tasks.iter().map(argv).collect::<Vec<_>>(), [&["echo", "a"][..], &["false"], &["printf", "a\rb"]]);
+}
+
+#[test]
+fn almost_json_is_not_run() {
+    for text in ["# jobs\n{\"argv\":[\"true\"]}", "[\"true\",]"] {
+        match from_cmds_file(&Scratch::new().file("jobs.txt", text), true) {
+            Ok(tasks) => assert_eq!(names(&tasks), ["true"]),
+            refused => assert!(matches!(problem(refused).1, LineProblem::Json(_))),
+        }
+    }
+}

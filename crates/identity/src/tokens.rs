@@ -244,8 +244,15 @@ impl TokenFile {
         let wrong = |line: usize, why: &str| self.file_error(&io::Error::other(format!("line {line} {why}")));
         let text = text::of(bytes).map_err(|(line, why)| wrong(line, &why))?;
         // Leaves out the parser's message, because it quotes the text at that place, which could be a token.
-        let contents: Contents =
-            serde_json::from_str(&text).map_err(|error| wrong(error.line(), "is not in the format of muster token"))?;
+        let contents: Contents = serde_json::from_str(&text).map_err(|error| {
+            let message = error.to_string();
+            match message.strip_prefix("missing field `").and_then(|rest| rest.split_once('`')) {
+                Some((key, _)) => wrong(error.line(), &format!("ends an entry without the key \"{key}\"")),
+                None => {
+                    wrong(error.line(), &format!("is not in the format of muster token, at column {}", error.column()))
+                }
+            }
+        })?;
         if contents.version != VERSION {
             let why = format!("version {} is unknown to this muster", contents.version);
             return Err(self.file_error(&io::Error::other(why)));

@@ -17,6 +17,7 @@ pub mod setting;
 pub mod size;
 mod source;
 pub mod text;
+mod text_stream;
 mod toml;
 mod value;
 
@@ -26,4 +27,5 @@ pub use masked::masked;
 pub use printable::{printable, shown};
 pub use section::Section;
 pub use source::Source;
+pub use text_stream::TextStream;
 pub use value::{Kind, Table, Value};

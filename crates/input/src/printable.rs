@@ -28,6 +28,7 @@ pub fn printable(bytes: &[u8]) -> String {
 
 /// Returns a value for an error message, safe on a terminal. Shortens a long value to its beginning.
 pub fn shown(text: &str) -> String {
+    let text = crate::masked(text);
     match text.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => printable(&text.as_bytes()[..end]) + "...",
         None => printable(text.as_bytes()),

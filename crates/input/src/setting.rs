@@ -53,7 +53,11 @@ pub fn is_secret(text: &[u8]) -> bool {
     let is_token = text
         .strip_prefix(TOKEN)
         .is_some_and(|rest| rest.len() >= TOKEN_DIGITS_MIN && rest.iter().all(u8::is_ascii_hexdigit));
-    is_token || [&b"-----BEGIN "[..], b"PRIVATE KEY"].iter().any(|mark| text.windows(mark.len()).any(|at| at == *mark))
+    // The last one is the first in base64, as CI systems store keys.
+    is_token
+        || [&b"-----BEGIN "[..], b"PRIVATE KEY", b"LS0tLS1CRUdJTi"]
+            .iter()
+            .any(|mark| text.windows(mark.len()).any(|at| at == *mark))
 }
 
 /// Error message for a key or a token in place of its file name.

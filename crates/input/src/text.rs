@@ -81,7 +81,8 @@ fn are_letters(one: u8, two: u8) -> bool {
 
 /// Decodes `bytes` with the encoding of this name, as files of other tools declare it.
 pub fn decode(bytes: &[u8], declared: Option<&[u8]>) -> String {
-    let named = declared.and_then(Encoding::for_label);
+    // A declaration that could be read as ASCII is not in UTF-16, whatever it says.
+    let named = declared.and_then(Encoding::for_label).map(Encoding::output_encoding);
     let utf8 = to_utf8(bytes);
     match (&utf8, named) {
         (Cow::Borrowed(rest), Some(encoding)) if rest.len() == bytes.len() && encoding != UTF_8 => {

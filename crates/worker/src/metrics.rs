@@ -51,9 +51,11 @@ fn parse(text: &[u8]) -> Metrics {
     let cut = text.len() as u64 > METRICS_READ_BYTES_MAX;
     let whole = if cut { &text[..text.iter().rposition(|byte| *byte == b'\n').unwrap_or(0)] } else { text };
     let (mut metrics, mut bad, mut quoted) = (Vec::new(), 0usize, Vec::new());
+    let lossy = String::from_utf8_lossy(whole);
+    let comma = Comma::of(lossy.lines().filter_map(|line| line.split_ascii_whitespace().nth(1)));
     for (index, line) in whole.split(|byte| *byte == b'\n').enumerate() {
         let line = line.trim_ascii();
-        match metric(line) {
+        match metric(line, comma) {
             _ if line.is_empty() => {}
             Some(metric) => metrics.push(metric),
             None => {
@@ -79,14 +81,18 @@ fn parse(text: &[u8]) -> Metrics {
     Metrics { metrics, problem, present: true }
 }
 
-fn metric(line: &[u8]) -> Option<Metric> {
+fn metric(line: &[u8], comma: Comma) -> Option<Metric> {
     let line = std::str::from_utf8(line).ok()?;
     let mut words = line.split_ascii_whitespace();
     let (name, value, unit) = (words.next()?, words.next()?, words.next().unwrap_or(""));
-    let value = decimal::parse(value, Comma::Fraction).filter(|value| value.is_finite())?;
+    let value = decimal::parse(value, comma).filter(|value| value.is_finite())?;
     let fits = name.len() <= METRIC_NAME_BYTES_MAX && unit.len() <= METRIC_NAME_BYTES_MAX;
     let clean = |text: &str| printable(text.as_bytes()) == text;
-    let good = fits && words.next().is_none() && clean(name) && clean(unit);
+    // In `rows 1 234`, the last word is not a unit.
+    let splits_number = unit.len() >= 3
+        && unit.starts_with(|first: char| first.is_ascii_digit())
+        && decimal::parse(unit, comma).is_some();
+    let good = fits && !splits_number && words.next().is_none() && clean(name) && clean(unit);
     good.then(|| Metric { name: name.to_owned(), value, unit: unit.to_owned() })
 }
 
@@ -140,5 +146,12 @@ mod tests {
         let fifo = dir.path().join("fifo");
         assert!(std::process::Command::new("mkfifo").arg(&fifo).status().expect("mkfifo").success());
         assert!(read(&fifo).problem.contains("not a file"));
+    }
+
+    #[test]
+    fn thousands_are_not_misread() {
+        let found = parsed("a 1,234 ops\nb 0.5 s\nc 1 234");
+        assert_eq!(found.metrics.iter().map(|metric| metric.value).collect::<Vec<_>>(), [1234.0, 0.5]);
+        assert!(found.problem.contains("line 3"), "{}", found.problem);
     }
 }

@@ -16,11 +16,13 @@ pub(crate) mod tenants;
 pub(crate) mod value;
 pub(crate) mod workspace;
 
+use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use muster_input::setting;
+use muster_input::{masked, setting};
 
 use crate::exit_code::Failure;
 use crate::style::ColorChoice;
@@ -61,13 +63,43 @@ impl Cli {
     /// Returns an error if the command line is invalid and contains a key or a token. The parser's own message would
     /// show it.
     pub(crate) fn from_command_line() -> Result<Self, Failure> {
-        let has_secret = || std::env::args_os().any(|argument| setting::is_secret(argument.as_bytes()));
-        match Self::try_parse() {
-            Err(error) if error.use_stderr() && has_secret() => Err(Failure::usage(setting::SECRET)),
-            Err(error) => error.exit(),
-            Ok(cli) => Ok(cli),
+        let mut words: Vec<OsString> = std::env::args_os().collect();
+        let error = loop {
+            match Self::try_parse_from(&words) {
+                Ok(cli) => return Ok(cli),
+                Err(error) if trim_refused_value(&error, &mut words) => {}
+                Err(error) => break error,
+            }
+        };
+        if !error.use_stderr() {
+            error.exit();
+        }
+        let message = error.to_string();
+        match masked(&message) {
+            _ if words.iter().any(|word| setting::is_secret(word.as_bytes())) => Err(Failure::usage(setting::SECRET)),
+            hidden if hidden != message => Err(Failure::usage(hidden.trim_start_matches("error: ").trim_end())),
+            _ => error.exit(),
         }
     }
+}
+
+/// Removes white space around a value that the parser refused, as `--slots "$(cat count)"` can leave it. Returns true
+/// if there was any.
+fn trim_refused_value(error: &clap::Error, words: &mut [OsString]) -> bool {
+    let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue) else { return false };
+    if value.trim() == value {
+        return false;
+    }
+    for word in words {
+        let option = word.to_str().and_then(|word| word.strip_suffix(value.as_str()));
+        if let Some(option) =
+            option.filter(|option| option.is_empty() || option.starts_with("--") && option.ends_with('='))
+        {
+            *word = format!("{option}{}", value.trim()).into();
+            return true;
+        }
+    }
+    false
 }
 
 /// Options that every command accepts.

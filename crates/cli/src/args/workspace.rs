@@ -37,13 +37,18 @@ fn parse(text: &str) -> Result<How, String> {
         Some(("shared", path)) if path.starts_with('/') => Ok(How::Shared(PathBuf::from(path))),
         Some(("shared", _)) => Err("the path must be absolute".into()),
         Some(("git", rest)) => match rest.rsplit_once('@') {
-            Some((url, revision)) if is_word(url) && is_word(revision) => {
+            Some((url, revision)) if is_word(url) && is_word(revision) && has_path(url) => {
                 Ok(How::Git { url: url.to_owned(), revision: revision.to_owned() })
             }
             _ => Err("write it as git:URL@REVISION".into()),
         },
         _ => Err("write it as snapshot, none, shared:PATH or git:URL@REVISION".into()),
     }
+}
+
+/// Returns false for `https://user:password`, which is left of an address without a revision.
+fn has_path(url: &str) -> bool {
+    url.split_once("://").is_none_or(|(_, rest)| rest.contains(['/', '@']))
 }
 
 /// Returns true if git cannot mistake the text for an option.

@@ -17,10 +17,7 @@ const LAST: &str = "last";
 /// # Errors
 /// A usage error that helps the user to find the right run.
 pub(crate) async fn run_id(context: &Context, reader: &mut Reader, said: &str) -> Result<String, Failure> {
-    let dir = match &context.place.cluster {
-        Some(endpoints) => format!("{}://{}", endpoints.scheme(), endpoints.addresses().join(",")),
-        None => context.place.data.root().display().to_string(),
-    };
+    let dir = location(context);
     if said != LAST
         && let Some(run) = reader.find(said).await?
     {
@@ -43,6 +40,14 @@ pub(crate) async fn run_id(context: &Context, reader: &mut Reader, said: &str) -
             several.len(),
             some(several.iter().map(|id| (*id).to_owned())),
         ))),
+    }
+}
+
+/// Returns the cluster or the directory that has the runs.
+pub(crate) fn location(context: &Context) -> String {
+    match &context.place.cluster {
+        Some(endpoints) => format!("{}://{}", endpoints.scheme(), endpoints.addresses().join(",")),
+        None => context.place.data.root().display().to_string(),
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) async fn runs(context: &Context, args: &RunsArgs) -> CommandResult {
     }
     if runs.is_empty() {
         let what = if args.live { "live runs" } else { "runs" };
-        out::put(&format!("no {what} in {}\n{}", context.place.data.root().display(), reader.age()))?;
+        out::put(&format!("no {what} in {}\n{}", super::resolve::location(context), reader.age()))?;
         return Ok(OK);
     }
     out::put(&(table(&runs, context, duration::wall_ms_now()) + &reader.age()))?;

@@ -111,7 +111,7 @@ impl Junit {
             out.flush()
         };
         let Some(temporary) = &self.temporary else {
-            return write(&File::options().write(true).open(&self.path)?);
+            return write(&open_special(&self.path)?);
         };
         write(&temporary.file)?;
         temporary.file.sync_all()?;
@@ -121,7 +121,17 @@ impl Junit {
 
 /// Returns true if the path is written to directly: a device, a pipe, or the target of a descriptor of this process.
 fn is_special(path: &Path) -> bool {
-    path.metadata().is_ok_and(|there| !there.is_file()) || ["/dev", "/proc"].iter().any(|dir| path.starts_with(dir))
+    path.metadata().is_ok_and(|there| !there.is_file())
+        || ["/dev/fd", "/dev/stdout", "/dev/stderr", "/proc"].iter().any(|dir| path.starts_with(dir))
+}
+
+/// Opens such a path without overwriting anything. Standard output shares its position with later lines.
+fn open_special(path: &Path) -> io::Result<File> {
+    match path.to_str() {
+        Some("/dev/stdout" | "/dev/fd/1" | "/proc/self/fd/1") => Ok(rustix::io::dup(io::stdout())?.into()),
+        Some("/dev/stderr" | "/dev/fd/2" | "/proc/self/fd/2") => Ok(rustix::io::dup(io::stderr())?.into()),
+        _ => File::options().append(true).open(path),
+    }
 }
 
 /// Returns the file to which a link points. This file is written, and the link remains.

@@ -194,9 +194,9 @@ fn words_of(cancel: muster_core::state::Cancel) -> String {
         CancelReason::Requested => "as requested",
         CancelReason::Interrupted => "interrupted",
         CancelReason::Deadline => "the run's deadline passed",
-        CancelReason::MaxFail => "no reason given",
+        CancelReason::MaxFail => "too many failures",
         CancelReason::Framework => "the test framework ended the session",
-        CancelReason::Unspecified => "for no reason given",
+        CancelReason::Unspecified => "no reason given",
     };
     match cancel.mode {
         CancelMode::Kill => format!("{why}; running tasks are killed"),

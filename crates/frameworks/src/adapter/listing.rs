@@ -87,6 +87,7 @@ pub fn list(adapter: &Adapter, asked: Asked<'_>) -> Result<Listing, ListingError
     })?;
     let (printed, said) = ask(adapter)?;
     let printed = text::to_utf8(&printed);
+    let printed = text::with_newlines(&printed);
     let ids = ids_in(adapter, &printed)?;
     let empty = |why: String| Err(ListingError::Empty { adapter: adapter.name.clone(), why });
     if ids.is_empty() {

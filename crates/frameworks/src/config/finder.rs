@@ -1,80 +1,59 @@
 //! Finds the entries of a long list that match a test, without trying each pattern. Most lists contain whole names.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
+use aho_corasick::AhoCorasick;
 use muster_input::names::folded;
 
 use super::patterns::{Patterns, fits};
 
+const WILDCARDS: [char; 2] = ['*', '?'];
+
+/// A pattern and the entry that contains it.
+type Pattern = (String, usize);
+
 /// Patterns, each with the entries that contain it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Finder {
-    /// Patterns without `*` and `?`.
+    /// Patterns without wildcards.
     whole: HashMap<String, Vec<usize>>,
-    /// Patterns by the text before their first wildcard.
-    beginnings: Parts,
-    /// Patterns by the text after their last wildcard.
-    ends: Parts,
+    /// Patterns of only wildcards.
+    bare: Vec<Pattern>,
+    /// Searches a name for the rarest literal part of each other pattern.
+    parts: Option<AhoCorasick>,
+    /// The patterns of each of these parts.
+    by_part: Vec<Vec<Pattern>>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Parts {
-    lengths: BTreeSet<usize>,
-    patterns: HashMap<String, Vec<(String, usize)>>,
-}
-
-impl Parts {
-    fn add(&mut self, part: &str, pattern: &str, entry: usize) {
-        self.lengths.insert(part.len());
-        self.patterns.entry(part.to_owned()).or_default().push((pattern.to_owned(), entry));
-    }
-
-    /// Finds the entries with a pattern that matches. `part` cuts the name to a length, if it can be cut there.
-    fn find<'n>(&self, name: &'n str, part: impl Fn(usize) -> Option<&'n str>, found: &mut Vec<usize>) {
-        let parts = self.lengths.iter().take_while(|length| **length <= name.len()).filter_map(|length| part(*length));
-        let patterns = parts.filter_map(|part| self.patterns.get(part)).flatten();
-        found.extend(patterns.filter(|(pattern, _)| fits(pattern, name)).map(|(_, entry)| *entry));
-    }
-}
-
-/// Returns the texts before the first and after the last wildcard; `None` if there is no wildcard.
-fn parts_of(pattern: &str) -> Option<(&str, &str)> {
-    let is_wild = ['*', '?'];
-    Some((&pattern[..pattern.find(is_wild)?], &pattern[pattern.rfind(is_wild)? + 1..]))
+fn literal_parts(pattern: &str) -> impl Iterator<Item = &str> {
+    pattern.split(WILDCARDS).filter(|part| !part.is_empty())
 }
 
 impl Finder {
     /// Creates a finder for these entries, in their order.
     pub(super) fn of<'a>(entries: impl Iterator<Item = &'a Patterns> + Clone) -> Self {
         let patterns = || (0..).zip(entries.clone()).flat_map(|(entry, all)| all.iter().map(move |one| (entry, one)));
-        let mut beginnings: HashMap<&str, usize> = HashMap::new();
-        let mut ends: HashMap<&str, usize> = HashMap::new();
-        for (beginning, end) in patterns().filter_map(|(_, pattern)| parts_of(pattern)) {
-            *beginnings.entry(beginning).or_default() += 1;
-            *ends.entry(end).or_default() += 1;
-        }
-        let mut finder = Self::default();
+        let mut uses: HashMap<&str, usize> = HashMap::new();
+        patterns().flat_map(|(_, pattern)| literal_parts(pattern)).for_each(|part| *uses.entry(part).or_default() += 1);
+        let (mut finder, mut by_part) = (Self::default(), BTreeMap::<&str, Vec<Pattern>>::new());
         for (entry, pattern) in patterns() {
-            match parts_of(pattern) {
-                None => finder.whole.entry(pattern.to_owned()).or_default().push(entry),
-                // The part that fewer patterns share leaves fewer patterns to try.
-                Some((beginning, end))
-                    if beginning.is_empty() || (!end.is_empty() && ends[end] < beginnings[beginning]) =>
-                {
-                    finder.ends.add(end, pattern, entry);
-                }
-                Some((beginning, _)) => finder.beginnings.add(beginning, pattern, entry),
+            match literal_parts(pattern).min_by_key(|part| uses[part]) {
+                _ if !pattern.contains(WILDCARDS) => finder.whole.entry(pattern.to_owned()).or_default().push(entry),
+                Some(part) => by_part.entry(part).or_default().push((pattern.to_owned(), entry)),
+                None => finder.bare.push((pattern.to_owned(), entry)),
             }
         }
-        finder
+        let search = || AhoCorasick::new(by_part.keys()).expect("muster.toml is far below the library's 2 GiB");
+        Self { parts: (!by_part.is_empty()).then(search), by_part: by_part.into_values().collect(), ..finder }
     }
 
     /// Returns the entries that match this test, in their order.
     pub(super) fn find(&self, name: &str) -> Vec<usize> {
         let name = folded(name);
         let mut found = self.whole.get(name.as_ref()).cloned().unwrap_or_default();
-        self.beginnings.find(&name, |length| name.get(..length), &mut found);
-        self.ends.find(&name, |length| name.get(name.len() - length..), &mut found);
+        let parts = self.parts.iter().flat_map(|parts| parts.find_overlapping_iter(name.as_ref()));
+        let candidates = parts.flat_map(|part| &self.by_part[part.pattern().as_usize()]).chain(&self.bare);
+        found.extend(candidates.filter(|(pattern, _)| fits(pattern, &name)).map(|(_, entry)| *entry));
         found.sort_unstable();
         found.dedup();
         found

@@ -13,7 +13,7 @@ use crate::adapter::CONFIG;
 use crate::limits::CONFIG_NOTICES_MAX;
 
 /// Rules of a project for its tests.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 pub struct TestRules {
     overrides: Vec<Counted<Override>>,
     overridden: Finder,
@@ -297,7 +297,8 @@ mod tests {
             ("needs = { os = 'linux', cpu = 2 }", "needs = { os = 'linux' }\nresources = { cpu = 2 }"),
             ("locks = 'db'", "locks = ['db']"),
         ] {
-            assert_eq!(entry(one).expect(one), entry(other).expect(other), "{one}");
+            let read = |text| entry(text).map(|rules| (rules.overrides, rules.quarantine)).expect(text);
+            assert_eq!(read(one), read(other), "{one}");
         }
     }
 

@@ -12,6 +12,10 @@ use super::text::{file, find, id, joined, micros, number};
 use super::{CaseEnd, CaseOutcome};
 use crate::limits::{JUNIT_BYTES_MAX, JUNIT_NODES_MAX};
 
+/// Beginnings of the ids of entries that name no test.
+const UNNAMED: &str = "testcase without a name";
+const OF_SUITE: &str = "testsuite in line";
+
 /// Reason why a file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum JunitError {
@@ -55,6 +59,11 @@ pub fn read(xml: &[u8]) -> Result<Vec<CaseEnd>, JunitError> {
     }
 }
 
+/// Returns true for a failure that names no test, so that it may be of any test.
+pub fn is_unnamed_failure(case: &CaseEnd) -> bool {
+    case.outcome == CaseOutcome::Failed && [UNNAMED, OF_SUITE].iter().any(|start| case.id.starts_with(start))
+}
+
 fn cases_of(text: &str) -> Result<Vec<CaseEnd>, JunitError> {
     let options = ParsingOptions { allow_dtd: false, nodes_limit: JUNIT_NODES_MAX, ..ParsingOptions::default() };
     let document = Document::parse_with_options(text, options).map_err(|error| match error {
@@ -66,9 +75,18 @@ fn cases_of(text: &str) -> Result<Vec<CaseEnd>, JunitError> {
     if !matches!(root.tag_name().name(), "testsuites" | "testsuite") {
         return Err(JunitError::NotJunit { root: root.tag_name().name().chars().take(100).collect() });
     }
-    let cases = || root.descendants().filter(|node| is(*node, "testcase"));
+    // A failure in the setup or teardown of a suite is outside of all cases.
+    let has_failed = |suite: &Node<'_, '_>| suite.children().any(|child| is(child, "failure") || is(child, "error"));
+    let is_case = |node: &Node<'_, '_>| is(*node, "testcase") || (is(*node, "testsuite") && has_failed(node));
+    let cases = || root.descendants().filter(is_case);
     let comma = Comma::of(cases().filter_map(|node| node.attribute("time")));
-    Ok(cases().map(|node| case(node, comma)).collect())
+    let (mut line, mut counted) = (1, 0);
+    let located = |node: Node<'_, '_>| {
+        line += text[counted..node.range().start].matches('\n').count();
+        counted = node.range().start;
+        case(node, line, comma)
+    };
+    Ok(cases().map(located).collect())
 }
 
 /// Removes a document type that defines nothing.
@@ -84,11 +102,18 @@ fn without_doctype(text: &str) -> Cow<'_, str> {
 /// a case that cannot be read, only its name and whether it failed are used. Returns `None` if there is no case.
 fn repaired(text: &str) -> Option<Vec<CaseEnd>> {
     const BEGIN: &str = "<testcase";
+    const END: &str = "</testcase>";
+    let has_child =
+        |text: &str| ["<failure", "<error", "<skipped", "<propert", "<system-"].iter().any(|tag| text.contains(tag));
     let (before, rest) = text.split_once(BEGIN)?;
     // Without a test suite, this is XML of another kind.
     before.contains("<testsuite").then_some(())?;
     let read = |entry: &str| {
-        let end = entry.rfind("</testcase>").map_or_else(|| entry.find("/>").map(|at| at + 2), |at| Some(at + 11))?;
+        let own_tag_end = || entry.find("/>").filter(|at| !has_child(&entry[..*at])).map(|at| at + "/>".len());
+        let Some(end) = entry.rfind(END).map(|at| at + END.len()).or_else(own_tag_end) else {
+            // The entry was cut off, perhaps just before its failure.
+            return Some(by_name(entry)).filter(|case| case.outcome == CaseOutcome::Failed);
+        };
         let entry = &entry[..end];
         let alone = cases_of(&format!("<testsuite>{BEGIN}{entry}</testsuite>"));
         Some(alone.ok().and_then(|mut cases| cases.pop()).unwrap_or_else(|| by_name(entry)))
@@ -104,12 +129,13 @@ fn by_name(entry: &str) -> CaseEnd {
         rest[quote.len_utf8()..].split(quote).next()
     };
     let id = match (value("classname").unwrap_or_default(), value("name").unwrap_or_default()) {
+        ("", "") => UNNAMED.to_owned(),
         ("", name) => id(name.as_bytes()),
         (class, name) => id(format!("{class}::{name}").as_bytes()),
     };
-    let has_failed = entry.contains("<failure") || entry.contains("<error");
-    let mut end = CaseEnd::new(id, if has_failed { CaseOutcome::Failed } else { CaseOutcome::Passed });
-    if has_failed {
+    let outcome = outcome(|name| entry.contains(&format!("<{name}")), value("status"));
+    let mut end = CaseEnd::new(id, outcome);
+    if outcome == CaseOutcome::Failed {
         end.message = "failed; its entry in the JUnit file is not valid XML".into();
         end.output = entry.as_bytes().to_vec();
     }
@@ -131,26 +157,34 @@ fn is(node: Node<'_, '_>, name: &str) -> bool {
     node.is_element() && node.tag_name().name() == name
 }
 
-fn case(node: Node<'_, '_>, comma: Comma) -> CaseEnd {
+/// Returns the outcome of a case, from its elements and from the status that GoogleTest and CTest write.
+fn outcome(has_element: impl Fn(&str) -> bool, status: Option<&str>) -> CaseOutcome {
+    let status_is =
+        |words: &[&str]| status.is_some_and(|status| words.iter().any(|word| status.eq_ignore_ascii_case(word)));
+    if has_element("failure") || has_element("error") || status_is(&["fail", "failed", "failure", "error"]) {
+        CaseOutcome::Failed
+    } else if has_element("skipped") || status_is(&["notrun", "disabled", "skipped"]) {
+        CaseOutcome::Skipped
+    } else {
+        CaseOutcome::Passed
+    }
+}
+
+fn case(node: Node<'_, '_>, line: usize, comma: Comma) -> CaseEnd {
     let [class, name] = ["classname", "name"].map(|name| node.attribute(name).unwrap_or_default());
     let id = match (class, name) {
-        ("", "") => format!("testcase without a name in line {}", node.document().text_pos_at(node.range().start).row),
+        _ if is(node, "testsuite") => format!("{OF_SUITE} {line}"),
+        ("", "") => format!("{UNNAMED} in line {line}"),
         ("", name) | (name, "") => id(name.as_bytes()),
         (class, name) => id(format!("{class}::{name}").as_bytes()),
     };
     let reason = |names: &[&str]| node.children().find(|child| names.iter().any(|name| is(*child, name)));
-    let (outcome, reason) = match (reason(&["failure", "error"]), reason(&["skipped"])) {
-        (Some(reason), _) => (CaseOutcome::Failed, Some(reason)),
-        (None, Some(reason)) => (CaseOutcome::Skipped, Some(reason)),
-        // GoogleTest and CTest mark tests that did not run in this way.
-        (None, None) if matches!(node.attribute("status"), Some("notrun" | "disabled" | "skipped")) => {
-            (CaseOutcome::Skipped, None)
-        }
-        (None, None) => (CaseOutcome::Passed, None),
-    };
+    let outcome = outcome(|name| reason(&[name]).is_some(), node.attribute("status"));
+    let reason = reason(&["failure", "error"]).or_else(|| reason(&["skipped"]));
     let mut end = CaseEnd::new(id, outcome);
     end.message = match (outcome, reason) {
         (CaseOutcome::Passed, _) => String::new(),
+        (CaseOutcome::Failed, None) => "failed".into(),
         (outcome, reason) => message(outcome, reason),
     };
     let attribute = |name: &str| node.attribute(name).or_else(|| reason?.attribute(name));
@@ -311,7 +345,10 @@ E</failure><system-out><![CDATA[printed ]]><![CDATA[]] &gt;]]></system-out>
         let cases = read(file.as_bytes()).expect("most of a file");
         let said: Vec<_> = cases.iter().map(|end| (end.id.as_str(), end.outcome)).collect();
         let [passed, failed, skipped] = [CaseOutcome::Passed, CaseOutcome::Failed, CaseOutcome::Skipped];
-        assert_eq!(said, [("one", passed), ("two & more", passed), ("C::three", failed), ("four", skipped)]);
+        assert_eq!(
+            said,
+            [("one", passed), ("two & more", passed), ("C::three", failed), ("four", skipped), ("cut", failed)]
+        );
     }
 
     #[test]
@@ -321,7 +358,7 @@ E</failure><system-out><![CDATA[printed ]]><![CDATA[]] &gt;]]></system-out>
         };
         let latin: Vec<u8> = xml("ISO-8859-1").chars().map(|char| u8::try_from(char).expect("Latin-1")).collect();
         let utf16: Vec<u8> = format!("\u{feff}{}", xml("UTF-16")).encode_utf16().flat_map(u16::to_be_bytes).collect();
-        for saved in [xml("utf-8").into_bytes(), latin, utf16] {
+        for saved in [xml("utf-8").into_bytes(), xml("utf-16").into_bytes(), latin, utf16] {
             assert_eq!(read(&saved).expect("a file")[0].id, "caf\u{e9}");
         }
     }
@@ -361,5 +398,20 @@ E</failure><system-out><![CDATA[printed ]]><![CDATA[]] &gt;]]></system-out>
         let depth = 200_000;
         let xml = format!("{}<testcase name='a'/>{}", "<testsuite>".repeat(depth), "</testsuite>".repeat(depth));
         assert_eq!(read(xml.as_bytes()).map(|cases| cases.len()).ok(), Some(1));
+    }
+
+    #[test]
+    fn odd_entries_keep_their_outcome() {
+        use CaseOutcome::{Failed, Passed, Skipped};
+        for (inside, expected) in [
+            ("<testcase name='a'><properties><property name='k'/></properties><failure>cut", &[Failed][..]),
+            ("<testcase name='a'><properties><property name='k'/>", &[]),
+            ("<testcase name='a' status='FAILED'/></testsuite>", &[Failed]),
+            ("<testcase name='a'/><error message='teardown'/></testsuite>", &[Failed, Passed]),
+            ("<testcase name='a'><skipped message='a & b'/></testcase></testsuite>", &[Skipped]),
+        ] {
+            let cases = read(format!("<testsuite>{inside}").as_bytes()).expect("a file");
+            assert_eq!(cases.iter().map(|case| case.outcome).collect::<Vec<_>>(), expected, "{inside}");
+        }
     }
 }

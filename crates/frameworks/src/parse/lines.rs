@@ -1,5 +1,6 @@
 //! Splits incoming bytes into lines, with a bounded buffer. All readers of streams use it.
 
+use muster_input::TextStream;
 use muster_input::text::without_mark;
 
 use super::{Event, Reader};
@@ -147,6 +148,23 @@ impl<S: Sink> Reader for LineReader<S> {
             self.sink.line(line, events);
         }
         self.sink.end(events);
+    }
+}
+
+/// [`Reader`] for a format that people also save as files, which a command then prints.
+pub(super) struct Converted<R>(pub(super) TextStream, pub(super) R);
+
+impl<R: Reader> Reader for Converted<R> {
+    fn read(&mut self, bytes: &[u8], events: &mut Vec<Event>) {
+        self.1.read(&self.0.convert(bytes), events);
+    }
+
+    fn settle(&mut self, events: &mut Vec<Event>) {
+        self.1.settle(events);
+    }
+
+    fn end(&mut self, events: &mut Vec<Event>) {
+        self.1.end(events);
     }
 }
 

@@ -149,7 +149,7 @@ impl Format {
         let text = || Lines::new(TEXT_LINE_BYTES_MAX);
         let json = || Lines::new(JSON_LINE_BYTES_MAX);
         match self {
-            Self::Tap => Box::new(LineReader::new(text(), tap::Tap::default())),
+            Self::Tap => Box::new(lines::Converted(Default::default(), LineReader::new(text(), tap::Tap::default()))),
             Self::LibtestJson => Box::new(LineReader::new(json(), libtest_json::LibtestJson::default())),
             Self::Test2json => Box::new(LineReader::new(json(), test2json::Test2json::default())),
             Self::GoText => Box::new(LineReader::new(text().broken_by(go_text::MARKER), go_text::GoText::default())),

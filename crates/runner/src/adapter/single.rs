@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use muster_frameworks::adapter::{Dialect, Parse};
-use muster_frameworks::parse::{CaseEnd, Event, Format};
+use muster_frameworks::parse::{CaseEnd, Event, Format, junit};
 use muster_frameworks::runner_protocol::{Item, Program, TestResult};
 
 use super::matching::Matching;
@@ -124,7 +124,7 @@ impl Heard<'_> {
 
     fn case(&mut self, case: &CaseEnd) {
         self.all.add(case);
-        if self.matching.find(case, |name| name == self.item.name()).is_some() {
+        if self.matching.find(case, |name| name == self.item.name()).is_some() || junit::is_unnamed_failure(case) {
             self.own.add(case);
         }
     }

@@ -132,7 +132,7 @@ fn directive(text: &[u8]) -> Option<Directive<'_>> {
         let ends = rest.first().is_none_or(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
         ends.then(|| rest.strip_prefix(b":").unwrap_or(rest).trim_ascii())
     };
-    if let Some(why) = after(b"skip") {
+    if let Some(why) = after(&b"skip"[..]).or_else(|| after(b"skipped")) {
         return Some(Directive::Skip(why));
     }
     if let Some(why) = after(b"todo") {

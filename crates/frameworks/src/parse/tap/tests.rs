@@ -189,3 +189,8 @@ fn silence_ends_only_passed_points() {
     assert_eq!(settled("1..2\nok 1 - a\n  ---\n  x: y\n"), 0);
     assert_eq!(settled("1..2\nnot ok 1 - a\n"), 0);
 }
+
+#[test]
+fn older_spellings_are_read() {
+    assert_eq!(read("1..2\rok 1 # Skipped: no db\rnot ok 2\r"), read("1..2\nok 1 # SKIP no db\nnot ok 2\n"));
+}
