@@ -29,6 +29,8 @@ pub const LOG_CACHE_BYTES_MAX: usize = 16 << 20;
 pub const LOG_CACHE_ENTRIES_MAX: usize = 64 << 10;
 /// Buffer for reading a log file at start.
 pub const LOG_READ_BUFFER_BYTES: usize = 1 << 20;
+/// Time in which the log's writer takes waiting writes into one fsync, in microseconds. With 0 it would take none.
+pub const LOG_GATHER_US: u64 = 8;
 /// Bytes handed to the log's writer and not yet written.
 pub const LOG_FLUSH_QUEUE_BYTES_MAX: usize = 32 << 20;
 /// Bytes of entries that are read back at once for a peer.
@@ -96,6 +98,8 @@ pub const NODES_MAX: usize = 9;
 pub const RECONNECT_BACKOFF: &str = "20ms 40ms ...640ms";
 /// Time after which a second connection is dialled if the first one is not open yet.
 pub const PEER_REDIAL_MS: u64 = 250;
+/// Time between two checks of connections: that they are open to all members, and to no removed node.
+pub const PEER_CHECK_MS: u64 = 1_000;
 /// Open connections kept for each purpose and coordinator.
 pub const PEER_IDLE_MAX: usize = 4;
 /// Connections from other coordinators that are served at once.

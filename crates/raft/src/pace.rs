@@ -99,6 +99,8 @@ pub(crate) fn since(showed: Duration) -> Duration {
 #[derive(Debug, Default)]
 pub(crate) struct Delays {
     began: Option<Instant>,
+    /// End of the longest wait in `newer`.
+    longest_ended: Option<Instant>,
     newer: [Duration; 2],
     older: [Duration; 2],
 }
@@ -115,7 +117,12 @@ impl Delays {
             }
         }
         let [longest, second] = self.newer;
-        self.newer = [longest.max(wait), second.max(wait.min(longest))];
+        // One pause of this process delays the answers of all peers, and must count once.
+        let same_pause = self.longest_ended.is_some_and(|ended| now.saturating_duration_since(ended) < wait / 2);
+        self.newer = [longest.max(wait), if same_pause { second } else { second.max(wait.min(longest)) }];
+        if wait > longest {
+            self.longest_ended = Some(now);
+        }
     }
 
     pub(crate) fn longest(&self) -> Duration {
@@ -154,14 +161,16 @@ mod tests {
         let (mut delays, begun) = (Delays::default(), Instant::now());
         let half = Duration::from_millis(DELAYS_KEPT_MS);
         delays.note(MS, begun);
-        delays.note(900 * MS, begun);
+        for _peer in 0..4 {
+            delays.note(900 * MS, begun + 900 * MS);
+        }
         assert_eq!(delays.longest(), MS);
         delays.note(200 * MS, begun + half);
         assert_eq!(delays.longest(), 200 * MS, "one in each half");
         delays.note(MS, begun + 2 * half);
         assert_eq!(delays.longest(), MS);
-        delays.note(200 * MS, begun + 2 * half);
-        delays.note(300 * MS, begun + 2 * half);
+        delays.note(200 * MS, begun + 2 * half + 200 * MS);
+        delays.note(300 * MS, begun + 2 * half + 500 * MS);
         delays.note(MS, begun + 3 * half);
         assert_eq!(delays.longest(), 200 * MS);
         delays.note(MS, begun + 9 * half);

@@ -240,7 +240,9 @@ pub(crate) async fn start_with(options: RaftOptions, opened: Opened, role: Role)
     match started.await {
         Ok((raft, catching_up)) => {
             let (formation, forming) = form(&raft, &me, &options, role);
-            let tasks = catching_up.into_iter().chain(forming).collect();
+            let warming =
+                (role == Role::Member).then(|| tokio::spawn(me.clone().keep_warm(raft.clone())).abort_handle());
+            let tasks = catching_up.into_iter().chain(forming).chain(warming).collect();
             Ok(RaftHandle::new(Parts { raft, me, shared, wal, failure, torn_bytes, formation, tasks }))
         }
         Err(error) => {

@@ -61,7 +61,7 @@ impl RaftLogWal {
             io::Error::new(io::ErrorKind::InvalidInput, text)
         })?;
         let before = sizes_of_files(dir)?;
-        let log = RaftLog::<WalTypes>::open(Arc::new(config(name)))?;
+        let log = with_exact_timers(|| RaftLog::<WalTypes>::open(Arc::new(config(name))))?;
         let after = sizes_of_files(dir)?;
         let cut = |(name, size): (&OsString, &u64)| size.saturating_sub(after.get(name).copied().unwrap_or(0));
         let torn_bytes: u64 = before.iter().map(cut).sum();
@@ -106,6 +106,15 @@ fn fsyncs() -> bool {
     true
 }
 
+/// Threads that `start` creates get no timer slack. Linux would add 50 us to each wait of the writer.
+fn with_exact_timers<R>(start: impl FnOnce() -> R) -> R {
+    // Where this is forbidden, only those microseconds are lost.
+    let _ = rustix::thread::set_current_timer_slack(Some(std::num::NonZeroU64::MIN));
+    let started = start();
+    let _ = rustix::thread::set_current_timer_slack(None);
+    started
+}
+
 fn closed() -> io::Error {
     io::Error::new(io::ErrorKind::BrokenPipe, "the log is closed")
 }
@@ -115,8 +124,7 @@ fn config(dir: &str) -> raft_log::Config {
     wal.read_buffer_size = Some(limits::LOG_READ_BUFFER_BYTES);
     wal.chunk_max_records = Some(limits::LOG_FILE_RECORDS_MAX);
     wal.chunk_max_size = Some(limits::LOG_FILE_BYTES_MAX);
-    // Client commands already share an entry with others. Another wait would cost a thread switch for each fsync.
-    wal.flush_batch_wait = Some(Duration::ZERO);
+    wal.flush_batch_wait = Some(Duration::from_micros(limits::LOG_GATHER_US));
     wal.flush_queue_max_bytes = Some(limits::LOG_FLUSH_QUEUE_BYTES_MAX);
     raft_log::Config {
         wal,
@@ -190,5 +198,29 @@ impl Wal for RaftLogWal {
         let idle = log.wait_worker_idle();
         drop(log);
         idle.map_err(|error| with_path("close", &self.dir, &error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn waiting_writes_share_an_fsync() {
+        const WRITES: u64 = 200;
+        let dir = tempfile::tempdir().expect("a directory");
+        let wal = RaftLogWal::open(dir.path()).expect("a log");
+        let ((release, held), (done, written)) = (mpsc::channel::<()>(), mpsc::channel());
+        wal.save_vote(&Vote::new(0, 1), Completion::new(move |_| held.recv().expect("released"))).expect("queued");
+        for term in 1..=WRITES {
+            let done = done.clone();
+            wal.save_vote(&Vote::new(term, 1), Completion::new(move |result| drop(done.send(result)))).expect("queued");
+        }
+        release.send(()).expect("the writer waits");
+        assert!(written.iter().take(WRITES as usize).all(|result| result.is_ok()));
+        let fsyncs = wal.log.read().as_ref().expect("open").stat().flush_metrics.sync_batch_count;
+        assert!(fsyncs < WRITES * 3 / 4, "{fsyncs}");
     }
 }

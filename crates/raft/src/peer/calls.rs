@@ -7,6 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{oneshot, watch};
 
 use super::handshake;
@@ -14,7 +15,8 @@ use super::link::Link;
 use super::local_node::LocalNode;
 use super::messages::{Framed, Purpose};
 use super::pool::Connections;
-use crate::limits::{PEER_ANSWER_MS_MAX, PEER_IDLE_MAX, PEER_REDIAL_MS};
+use crate::limits::{PEER_ANSWER_MS_MAX, PEER_CHECK_MS, PEER_IDLE_MAX, PEER_REDIAL_MS};
+use crate::state_machine::Raft;
 
 /// A question, with the node that should answer it and that node's address.
 pub(crate) struct Asked<Q> {
@@ -38,6 +40,18 @@ impl LocalNode {
             let failed = told.borrow().clone();
             if let Some(error) = failed {
                 return Err(io::Error::new(error.kind(), error));
+            }
+        }
+    }
+
+    /// Keeps connections between followers open. Dialling would add several round trips to an election.
+    pub(crate) async fn keep_warm(self: Arc<Self>, raft: Raft) {
+        loop {
+            tokio::time::sleep(Duration::from_millis(PEER_CHECK_MS)).await;
+            let now = raft.server_metrics().borrow_watched().clone();
+            let Some(leader) = now.current_leader.filter(|leader| *leader != now.id) else { continue };
+            for (id, node) in now.membership_config.nodes().filter(|(id, _)| ![now.id, leader].contains(id)) {
+                self.warm(*id, &self.address_of(*id, &node.address));
             }
         }
     }

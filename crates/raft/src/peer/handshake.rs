@@ -15,7 +15,7 @@ use super::local_node::LocalNode;
 use super::messages::{Hello, PROTOCOL, Purpose, Welcome, cluster_bytes, cluster_of, position_record};
 use super::{Dialled, PEER_MAGIC, frames, vote_guard};
 use crate::identity::Identity;
-use crate::limits::{PEER_CONNECT_MS_MAX, PEER_HELLO_BYTES_MAX};
+use crate::limits::{PEER_CONNECT_MS_MAX, PEER_HELLO_BYTES_MAX, QUORUM_LOST_MS};
 use crate::membership::MembershipRecord;
 
 /// Dials a peer and exchanges greetings. An error names the peer.
@@ -97,6 +97,22 @@ impl LocalNode {
         }
     }
 
+    /// Returns true if a node is certainly no member. Only a node in contact with a leader knows that: otherwise the
+    /// caller may be a leader that was added meanwhile.
+    pub(super) fn is_outsider(&self, name: &str) -> bool {
+        let Some(raft) = self.raft() else { return false };
+        let metrics = raft.metrics();
+        let now = metrics.borrow_watched();
+        let members = now.membership_config.membership();
+        let contact = match now.current_leader.filter(|leader| members.get_node(leader).is_some()) {
+            Some(leader) if leader == now.id => now.last_quorum_acked.map(|at| at.ago()),
+            Some(_) => self.silence(),
+            None => None,
+        };
+        contact.is_some_and(|ago| ago < Duration::from_millis(QUORUM_LOST_MS))
+            && members.nodes().all(|(_, node)| node.name != name)
+    }
+
     fn let_in(&self, hello: &Hello) -> Result<(), String> {
         if hello.protocol != PROTOCOL {
             let theirs = hello.protocol;
@@ -106,6 +122,9 @@ impl LocalNode {
         }
         if hello.purpose() == Purpose::Ask {
             return Ok(());
+        }
+        if self.is_outsider(&hello.from_name) {
+            return Err(format!("node {} is not a member of this cluster", hello.from_name));
         }
         let mut identity = self.identity.lock();
         if hello.to != identity.incarnation {

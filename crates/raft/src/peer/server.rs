@@ -20,7 +20,9 @@ use super::messages::{
 };
 use super::{Dialled, transfer, vote_guard};
 use crate::blocking::blocking;
-use crate::limits::{APPENDS_IN_FLIGHT_MAX, PEER_CONNECT_MS_MAX, PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX};
+use crate::limits::{
+    APPENDS_IN_FLIGHT_MAX, PEER_CHECK_MS, PEER_CONNECT_MS_MAX, PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX,
+};
 use crate::pace::{self, Pace};
 use crate::state_machine::{Raft, Shared};
 use crate::type_config::{TypeConfig, Vote};
@@ -43,11 +45,23 @@ pub(crate) async fn serve(me: Arc<LocalNode>, shared: Arc<Shared>, caller: Diall
         return Ok(());
     }
     let Some(raft) = me.raft().cloned() else { return Ok(()) };
-    match hello.purpose() {
-        Purpose::Ask => Ok(()),
-        Purpose::Append => appends(&raft, me, reader, writer).await,
-        Purpose::Control => questions(&raft, &me, reader, writer).await,
-        Purpose::Snapshot => transfer::receive(&raft, &shared, hello.from, reader, writer).await,
+    let serving = async {
+        match hello.purpose() {
+            Purpose::Ask => Ok(()),
+            Purpose::Append => appends(&raft, me.clone(), reader, writer).await,
+            Purpose::Control => questions(&raft, &me, reader, writer).await,
+            Purpose::Snapshot => transfer::receive(&raft, &shared, hello.from, reader, writer).await,
+        }
+    };
+    let removed = async {
+        while !me.is_outsider(&hello.from_name) {
+            tokio::time::sleep(Duration::from_millis(PEER_CHECK_MS)).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        served = serving => served,
+        () = removed => Ok(()),
     }
 }
 
