@@ -46,6 +46,12 @@ pub(crate) const OUTGOING_MESSAGES_MAX: usize = 1_024;
 pub(crate) const DIAL_MS_MIN: u64 = 500;
 /// See `DIAL_MS_MIN`.
 pub(crate) const DIAL_MS_MAX: u64 = 8_000;
+/// Time after which a worker that waits for an answer checks whether its coordinator has a working leader.
+pub(crate) const ANSWER_LATE_MS: u64 = 200;
+/// Times after that at which it checks the other coordinators, unless its own has answered.
+pub(crate) const PROBE_OTHERS_MS: [u64; 6] = [100, 175, 250, 400, 700, 1_200];
+/// Time after which these checks begin again.
+pub(crate) const PROBE_ROUND_MS: u64 = 2_000;
 /// Wait before the first redial; doubles up to `RECONNECT_MS_MAX`. Half of it is random.
 pub(crate) const RECONNECT_MS_MIN: u64 = 10;
 /// See `RECONNECT_MS_MIN`.

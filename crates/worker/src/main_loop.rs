@@ -256,7 +256,7 @@ async fn run_session<F: Future<Output = ()>>(
 
 /// Sends a part of an output on the same stream as all other messages. If there is no room, the part is dropped. The
 /// stream is stuck then, and the reader gives up with it.
-fn send_part(uplink: &Uplink, part: OutputPart) {
+fn send_part(uplink: &mut Uplink, part: OutputPart) {
     let id = part.id;
     if !uplink.send(worker_message::Kind::OutputPart(part)) {
         tracing::debug!(id, "cannot send a part of an output: the stream is stuck");

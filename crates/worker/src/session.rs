@@ -42,6 +42,7 @@ mod files;
 pub(crate) mod keeper_client;
 mod leaving;
 pub(crate) mod outputs;
+mod probe;
 pub(crate) mod retention;
 mod session_end;
 pub(crate) mod uplink;
@@ -157,7 +158,7 @@ impl<'a> Session<'a> {
     }
 
     /// Sends a message. Reports of earlier sessions are sent before the hello.
-    fn say(&self, uplink: &Uplink, message: worker_message::Kind) -> bool {
+    fn say(&self, uplink: &mut Uplink, message: worker_message::Kind) -> bool {
         let is_hello = matches!(message, worker_message::Kind::Hello(_));
         let left = self.left.messages.iter().filter(|_| is_hello).cloned().map(worker_message::Kind::LeftOver);
         left.chain([message]).all(|message| uplink.send(message))

@@ -9,6 +9,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use futures::future::{BoxFuture, OptionFuture};
 use muster_proto::RETRY_ELSEWHERE;
 use muster_proto::limits::MESSAGE_BYTES_MAX;
 use muster_proto::v1::{CoordinatorMessage, WorkerMessage, coordinator_message, worker_message};
@@ -19,6 +20,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
+use super::probe::better_coordinator;
 use crate::limits::{DIAL_MS_MAX, DIAL_MS_MIN, OUTGOING_MESSAGES_MAX, RECONNECT_MS_MAX, RECONNECT_MS_MIN};
 use crate::rpc::workers_client::WorkersClient;
 
@@ -45,8 +47,10 @@ enum State {
 
 /// The connection to the coordinators, with one stream at a time.
 pub(crate) struct Uplink {
-    /// Clients, one for each coordinator; never empty.
-    clients: Vec<WorkersClient<Channel>>,
+    /// One channel for each coordinator; never empty.
+    channels: Vec<Channel>,
+    /// The search for a working coordinator, while a message has no answer.
+    probe: Option<BoxFuture<'static, usize>>,
     /// Authorization for each stream, in addition to the identity of the connection.
     bearer: Option<MetadataValue<Ascii>>,
     /// Index of the coordinator to dial.
@@ -70,7 +74,8 @@ impl Uplink {
     pub(crate) fn new(channels: Vec<Channel>, bearer: Option<MetadataValue<Ascii>>) -> Self {
         let count = channels.len();
         Self {
-            clients: channels.into_iter().map(client).collect(),
+            channels,
+            probe: None,
             bearer,
             at: 0,
             state: State::Waiting(Instant::now()),
@@ -94,18 +99,30 @@ impl Uplink {
                     Ok(stream) => self.state = State::Open(Box::new(stream)),
                     Err(status) => return self.lost(status),
                 },
-                State::Open(stream) => match stream.message().await {
-                    Ok(Some(CoordinatorMessage { kind: Some(said) })) => {
-                        self.failures = 0;
-                        let at = self.at % self.clients.len();
-                        self.refused[at] = false;
-                        return LinkEvent::Said(said);
+                State::Open(stream) => {
+                    let message = tokio::select! {
+                        biased;
+                        message = stream.message() => message,
+                        Some(other) = OptionFuture::from(self.probe.as_mut()) => {
+                            let lost = self.lost(Status::unavailable("it does not answer, and another one does"));
+                            self.at = other;
+                            return lost;
+                        }
+                    };
+                    self.probe = None;
+                    match message {
+                        Ok(Some(CoordinatorMessage { kind: Some(said) })) => {
+                            self.failures = 0;
+                            let at = self.at % self.channels.len();
+                            self.refused[at] = false;
+                            return LinkEvent::Said(said);
+                        }
+                        // A message kind that this version of the worker does not know.
+                        Ok(Some(CoordinatorMessage { kind: None })) => {}
+                        Ok(None) => return self.lost(Status::unavailable("the coordinator ended the stream")),
+                        Err(status) => return self.lost(status),
                     }
-                    // A message kind that this version of the worker does not know.
-                    Ok(Some(CoordinatorMessage { kind: None })) => {}
-                    Ok(None) => return self.lost(Status::unavailable("the coordinator ended the stream")),
-                    Err(status) => return self.lost(status),
-                },
+                }
             }
         }
     }
@@ -113,14 +130,14 @@ impl Uplink {
     fn dial(&mut self) {
         let (outgoing, messages) = mpsc::channel(OUTGOING_MESSAGES_MAX);
         self.outgoing = Some(outgoing);
-        let mut client = self.clients[self.at % self.clients.len()].clone();
+        let mut client = client(self.channels[self.at % self.channels.len()].clone());
         let mut request = Request::new(ReceiverStream::new(messages));
         if let Some(bearer) = &self.bearer {
             request.metadata_mut().insert("authorization", bearer.clone());
         }
         // A timeout is not a rejection, and the next coordinator may work. Slow coordinators get more time in the next
         // round.
-        let least = if self.clients.len() > 1 { DIAL_MS_MIN } else { DIAL_MS_MAX };
+        let least = if self.channels.len() > 1 { DIAL_MS_MIN } else { DIAL_MS_MAX };
         let limit = Duration::from_millis((least << self.failures.min(10)).min(DIAL_MS_MAX));
         let dialling = async move {
             let late = |_| Status::deadline_exceeded(format!("no answer within {} ms", limit.as_millis()));
@@ -131,7 +148,11 @@ impl Uplink {
 
     /// Sends a message on the current stream. Returns `false` if there is no stream or if it is stuck. Call
     /// [`Uplink::redial`] then.
-    pub(crate) fn send(&self, message: worker_message::Kind) -> bool {
+    pub(crate) fn send(&mut self, message: worker_message::Kind) -> bool {
+        let expects_answer = matches!(message, worker_message::Kind::Reports(_) | worker_message::Kind::Heartbeat(_));
+        if expects_answer && self.probe.is_none() && self.channels.len() > 1 {
+            self.probe = Some(Box::pin(better_coordinator(self.channels.clone(), self.at % self.channels.len())));
+        }
         let message = WorkerMessage { kind: Some(message) };
         self.outgoing.as_ref().is_some_and(|outgoing| outgoing.try_send(message).is_ok())
     }
@@ -139,7 +160,7 @@ impl Uplink {
     /// Drops the stream and dials again after a pause. If there is another coordinator, dials that one.
     pub(crate) fn redial(&mut self) {
         self.at = self.at.wrapping_add(1);
-        self.outgoing = None;
+        (self.outgoing, self.probe) = (None, None);
         self.state = State::Waiting(Instant::now() + self.pause());
         self.failures = self.failures.saturating_add(1);
     }
@@ -153,7 +174,7 @@ impl Uplink {
     /// Handles a lost stream. A coordinator that rejects this worker may have outdated files, so the worker also tries
     /// the others.
     fn lost(&mut self, status: Status) -> LinkEvent {
-        let at = self.at % self.clients.len();
+        let at = self.at % self.channels.len();
         let is_well = matches!(self.state, State::Open(_)) && status.metadata().contains_key(RETRY_ELSEWHERE);
         self.redial();
         if is_well {

@@ -7,9 +7,10 @@ use muster_input::masked;
 use muster_proto::v1::GitSource;
 use sha2::{Digest, Sha256};
 
+use super::blocking::blocking;
 use super::git_process::{base, finish, git};
 use super::submodules::{self, Submodule};
-use super::{SharedWorkspaces, Unmade};
+use super::{SharedWorkspaces, Unmade, git_cache};
 use crate::limits::SUBMODULES_MAX;
 
 /// Writes the files of a revision, and those of its submodules, into an empty directory.
@@ -34,6 +35,10 @@ pub(super) async fn check_out(shop: &SharedWorkspaces, source: &GitSource, dir: 
         let named =
             |unmade: Unmade| Unmade { why: format!("submodule {}: {}", masked(&source.url), unmade.why), ..unmade };
         waiting.extend(made.await.map_err(named)?);
+    }
+    let (repositories, bytes_max) = (shop.git.clone(), shop.git_bytes_max);
+    if let Err(error) = blocking(move || git_cache::shrink(&repositories, bytes_max)).await {
+        tracing::warn!("cannot remove old repositories in {}: {error}", shop.git.display());
     }
     Ok(())
 }

@@ -17,6 +17,7 @@ pub(crate) mod cache;
 mod departures;
 mod fetch;
 mod git;
+mod git_cache;
 mod git_process;
 pub(crate) mod held;
 mod make;
@@ -114,6 +115,7 @@ pub(crate) struct SharedWorkspaces {
     prepared: PathBuf,
     /// Directory for git repositories.
     git: PathBuf,
+    git_bytes_max: u64,
     git_alone: tokio::sync::Mutex<()>,
     /// Number that makes names unique among processes.
     process: u64,
@@ -140,6 +142,7 @@ impl SharedWorkspaces {
             bearer,
             prepared: made(home.join("prepared"))?,
             git: made(home.join("git"))?,
+            git_bytes_max: cache_bytes,
             git_alone: tokio::sync::Mutex::default(),
             process: rand::random(),
             next: AtomicU64::new(0),

@@ -88,6 +88,8 @@ impl Runners {
     /// Forgets a run that gets no more tests.
     pub(super) fn forget(&mut self, run: u64) {
         self.suites.forget(run);
+        self.drained.remove(&run);
+        self.groups_that_go_on.retain(|(of, _)| *of != run);
         self.doubtful.retain(|(of, _)| *of != run);
     }
 
