@@ -290,3 +290,39 @@ fn coordinator_reloads_certificates() {
     }
     assert_eq!((ask("new/ca.pem"), ask("old.pem")), (Some(0), Some(6)));
 }
+
+#[test]
+fn removed_node_loses_its_access() {
+    let sandbox = sandbox();
+    let cluster = Cluster::start(&sandbox);
+    cluster.ask(&sandbox, 0, "admin remove-node n3", &by_token("boss")).exits(0);
+    let refusal = || cluster.ask(&sandbox, 0, "runs", &tls("n3")).stderr;
+    until(|| refusal().contains("node n3 is not a member"), refusal);
+}
+
+#[test]
+fn revoked_token_ends_its_worker() {
+    let sandbox = sandbox();
+    let cluster = Cluster::start(&sandbox);
+    token(&sandbox, "robot", "worker");
+    let worker =
+        sandbox.start("w", &format!("worker --cluster {} --name w9 --data-dir w {}", cluster.all(), by_token("robot")));
+    let is_connected = || {
+        let rows = sandbox.json(&format!("workers --cluster {} {}", cluster.all(), by_token("boss")));
+        rows.iter().any(|row| row["name"] == "w9" && row["away"] != true)
+    };
+    until(is_connected, || worker.stderr());
+    sandbox.run("token --tokens tokens.json revoke robot").exits(0);
+    until(|| !is_connected(), || worker.stderr());
+}
+
+#[tokio::test]
+async fn anonymous_connection_is_closed() {
+    let sandbox = sandbox();
+    let cluster = Cluster::start(&sandbox);
+    let tls = Tls::load(TlsFiles { ca: sandbox.path("certs/ca.pem"), own: None }).expect("an authority");
+    let (mut stream, _) = tls.connect_node(&cluster.addresses[0]).await.expect("it listens");
+    stream.write_all(b"PRI * HT").await.expect("it is open");
+    let ended = tokio::time::timeout(std::time::Duration::from_secs(60), stream.read_to_end(&mut Vec::new())).await;
+    assert!(ended.is_ok(), "the coordinator still waits for the rest of the greeting");
+}

@@ -299,3 +299,14 @@ fn retry_elsewhere_waits_for_worker() {
     run.wait().exits(0).says("1 flaky");
     assert_eq!(workers_of(&sandbox, &nodes, "r"), [["w1", "w2"]]);
 }
+
+#[test]
+fn monitor_sees_unrunnable_tasks() {
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let _worker = nodes.worker(&sandbox, "w1", "--slots 1");
+    sandbox.write("jobs.txt", "true\n");
+    let run = sandbox.start("run", &nodes.line("run --cmds jobs.txt --needs os=plan9"));
+    run.until_stdout(|text| text.contains("can ever run"));
+    sandbox.run(&nodes.line("monitor --once")).exits(1).says("tasks wait that no worker can run");
+}

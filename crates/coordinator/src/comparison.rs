@@ -110,7 +110,7 @@ async fn end_for_good(shared: &Shared, index: u64) {
     let (node, data) = (&shared.node, shared.config.data.root().display());
     let why = format!(
         "the state of {node} differs from that of most coordinators at log entry {index}: {data} stays as it is, to look for the \
-         cause; give the node a new name and a new data directory (docs/cluster.md, \"A node is replaced\")"
+         cause; give the node a new name and a new data directory (docs/cluster.md, \"Replace a coordinator\")"
     );
     // The state in memory also helps to find the cause.
     if let Err(error) = shared.consensus.change(ClusterChange::Snapshot).await {

@@ -47,6 +47,8 @@ pub const ACCEPTED_MAX: usize = 128;
 pub const TCP_CONNECTIONS_MAX: usize = 2_048;
 /// Maximum time for a new connection to show its purpose, in milliseconds.
 pub const FIRST_BYTES_MS_MAX: u64 = 5_000;
+/// Time after which a connection without a certificate is closed unless it has made a permitted call, in milliseconds.
+pub const ANONYMOUS_MS_MAX: u64 = 10_000;
 /// Maximum number of connections served at one time on the network port. It limits how many silent callers can hold.
 pub const SERVED_CONNECTIONS_MAX: usize = 4_096;
 /// Maximum number of HTTP/1.1 connections at one time.

@@ -15,7 +15,7 @@ use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, header};
 use tonic::{Code, Status};
 
-use crate::auth::guard;
+use crate::auth::gate;
 use crate::shared::Shared;
 
 /// Answer to unsupported requests.
@@ -43,16 +43,10 @@ pub(crate) async fn answer<B>(shared: &Shared, mut request: Request<B>) -> Page 
             drop(request);
             said(health::is_ready(shared).await)
         }
-        _ => {
-            let guard = shared.config.guard.as_ref();
-            let admitted = guard::refuse_strangers(&request).and_then(|()| {
-                guard.map_or(Ok(()), |guard| guard.admit_to(&mut request, Role::Read, &|sha256| shared.token(sha256)))
-            });
-            match admitted {
-                Ok(()) => page(StatusCode::OK, CONTENT_TYPE, metrics::text(shared)),
-                Err(status) => refused(&status),
-            }
-        }
+        _ => match gate::admit(shared, &mut request, Role::Read) {
+            Ok(()) => page(StatusCode::OK, CONTENT_TYPE, metrics::text(shared)),
+            Err(status) => refused(&status),
+        },
     }
 }
 

@@ -26,7 +26,7 @@ async fn ask<A: Message + Default + 'static>(
     let mut request = Request::new(message);
     request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().expect("printable"));
     let path: PathAndQuery = format!("/muster.v1.Runs/{call}").parse().expect("a path");
-    if ["Watch", "Output"].contains(&call) {
+    if ["Watch", "Output", "AddStream"].contains(&call) {
         let mut stream = grpc.server_streaming(request, path, ProstCodec::default()).await?.into_inner();
         return stream.message().await.map(Option::unwrap_or_default);
     }
@@ -56,7 +56,9 @@ async fn role_access_matches_the_manual() {
         let mut wanted = open(run);
         let env = vec![EnvVar { key: "SECRET".into(), value: "x".into() }];
         wanted.options = wanted.options.map(|options| RunOptions { env, ..options });
-        let _: OpenRunReply = ask(&channel, token, "Open", wanted).await.expect("it may submit");
+        let _: OpenRunReply = ask(&channel, token, "Open", wanted.clone()).await.expect("it may submit");
+        let again: Result<(), Status> = ask(&channel, &submitters[0], "Open", wanted).await;
+        assert_eq!(again.is_ok(), run == "own", "{again:?}");
         let added = AddTasks { run_id: run.into(), seq: 0, tasks: tasks(2) };
         let _: AddTasksReply = ask(&channel, token, "Add", added).await.expect("it is its own");
     }
@@ -78,6 +80,8 @@ async fn role_access_matches_the_manual() {
             answers.push(("Output", Role::Read, ask(&channel, token, "Output", asked).await));
             let asked = AddTasks { run_id: run_id(), seq: 0, tasks: tasks(2) };
             answers.push(("Add", Role::Submit, ask(&channel, token, "Add", asked).await));
+            let asked = AddTasks { run_id: run_id(), seq: 0, tasks: tasks(2) };
+            answers.push(("AddStream", Role::Submit, ask(&channel, token, "AddStream", asked).await));
             let asked = SealRun { run_id: run_id(), tasks: 9, partial: false };
             answers.push(("Seal", Role::Submit, ask(&channel, token, "Seal", asked).await));
             let asked = CancelRun { run_id: run_id(), ..Default::default() };

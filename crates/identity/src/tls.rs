@@ -107,7 +107,7 @@ impl Tls {
         let before = now.loaded.holder.as_ref().map(|holder| holder.role);
         match Loaded::read(&self.files) {
             Ok(loaded) if loaded.holder.as_ref().map(|holder| holder.role) == before => {
-                tracing::info!(until = loaded.until, "certificates have changed: the new ones are used from now on");
+                tracing::warn!(until = loaded.until, "certificates have changed: the new ones are used from now on");
                 *now = Now { loaded: Arc::new(loaded), complaint: None };
             }
             refused => {

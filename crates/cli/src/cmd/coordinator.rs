@@ -106,15 +106,18 @@ fn peers(args: &Settings, encrypted: bool) -> Result<Vec<PeerAddress>, Failure> 
     understood.collect()
 }
 
-/// Returns the list without this node, because users give all nodes the same list.
+/// Returns the list without this node and without repetitions, because users give all nodes the same list.
 async fn others(peers: Vec<PeerAddress>, own: &str, node: &str) -> Vec<PeerAddress> {
-    let own_addresses = resolved(own).await;
-    let mut others = Vec::with_capacity(peers.len());
+    let mut seen = resolved(own).await;
+    let mut others: Vec<PeerAddress> = Vec::with_capacity(peers.len());
     for peer in peers {
-        let is_own = peer.name.as_deref() == Some(node)
+        let addresses = resolved(&peer.address).await;
+        let is_known = peer.name.as_deref() == Some(node)
             || peer.address.eq_ignore_ascii_case(own)
-            || resolved(&peer.address).await.iter().any(|address| own_addresses.contains(address));
-        if !is_own {
+            || others.iter().any(|other| other.address.eq_ignore_ascii_case(&peer.address))
+            || addresses.iter().any(|address| seen.contains(address));
+        if !is_known {
+            seen.extend(addresses);
             others.push(peer);
         }
     }
@@ -244,4 +247,17 @@ async fn hand_over(context: &Context, raft: &RaftHandle) {
     }
     // This gives the streams of this node time to report the new leader.
     tokio::time::sleep(Duration::from_millis(1)).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn repeated_peers_count_once() {
+        let written = ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "127.0.0.1:2", "localhost:3", "127.0.0.1:1"];
+        let peers = written.map(|address| PeerAddress { name: None, address: address.into() });
+        let left = others(peers.into(), written[0], "n1").await;
+        assert_eq!(left.iter().map(|peer| &peer.address).collect::<Vec<_>>(), written[1..3]);
+    }
 }

@@ -28,6 +28,15 @@ pub(super) fn findings(seen: &Observation) -> Vec<Finding> {
         let what = if workers.is_empty() { "there are no workers" } else { "no worker takes tasks" };
         let evidence = format!("{waiting} tasks wait");
         found.push(Finding::new(Severity::Warning, Problem::NoWorkers, "", what, &evidence));
+    } else if let Some(runs @ 1..) = seen.leader().map(|leader| leader.status.runs_without_worker) {
+        let evidence = format!("in {runs} of the live runs; `muster why` names what a task needs");
+        found.push(Finding::new(
+            Severity::Warning,
+            Problem::NoWorkers,
+            "",
+            "tasks wait that no worker can run",
+            &evidence,
+        ));
     }
     found
 }

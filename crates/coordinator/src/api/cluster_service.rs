@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use muster_core::limits::TOKENS_MAX;
 use muster_proto::v1::cluster_change::Kind as Wanted;
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::{
@@ -57,6 +58,14 @@ impl Cluster for ClusterService {
     async fn set_token(&self, request: Request<SetTokenRequest>) -> Result<Response<SetTokenReply>, Status> {
         self.shared.check_leads()?;
         let SetTokenRequest { name, token } = request.into_inner();
+        let now_s = self.shared.config.clock.wall_ms() / 1_000;
+        let displaced = self.shared.read(|state| {
+            let is_full = token.is_some() && state.tokens().count() >= TOKENS_MAX;
+            state.tokens().find(|old| is_full && (1..now_s).contains(&old.expires)).map(|expired| expired.name.clone())
+        });
+        if let Some(name) = displaced {
+            self.shared.propose(Kind::SetToken(SetToken { name, token: None })).await?;
+        }
         self.shared.propose(Kind::SetToken(SetToken { name, token })).await?;
         Ok(Response::new(SetTokenReply {}))
     }

@@ -8,7 +8,7 @@ use muster_proto::v1::{OpenRun, OpenRunReply};
 use tonic::Status;
 
 use super::Decision;
-use crate::auth::tenant::Tenant;
+use crate::auth::tenant::{Sight, Tenant};
 use crate::limits::RUN_OPTIONS_BYTES_MAX;
 use crate::shared::Shared;
 
@@ -16,8 +16,9 @@ pub(crate) async fn call(shared: &Shared, request: OpenRun, tenant: Option<Tenan
     let whose = tenant.as_ref().map_or(LOCAL_TENANT, |tenant| &tenant.name);
     shared.read(|state| {
         // An existing run is no new load: its client only continues it.
-        if state.run_by_id(&request.run_id).is_some() {
-            return Ok(());
+        if let Some(run) = state.run_by_id(&request.run_id) {
+            let taken = || Status::already_exists(format!("the run id {:?} is taken: choose another", request.run_id));
+            return if Sight(tenant.as_ref()).sees(run) { Ok(()) } else { Err(taken()) };
         }
         shared.admission.admit_priority(request.options.as_ref().map_or(0, |options| options.priority))?;
         shared.admission.admit_tenant(state, whose)

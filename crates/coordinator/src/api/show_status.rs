@@ -1,7 +1,9 @@
 //! Reports the status of the coordinator.
 
+use std::collections::BTreeSet;
+
 use muster_core::leader::Level;
-use muster_core::view;
+use muster_core::{explain, view};
 use muster_proto::v1::StatusReply;
 use tonic::Status;
 
@@ -21,6 +23,7 @@ pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {
     if status.leader {
         shared.present.look_for(&mut circuits);
     }
+    let stranded: BTreeSet<_> = shared.read(explain::stranded).into_iter().map(|tasks| tasks.run).collect();
     let timing = shared.config.timing();
     let (memory, disk) = (shared.config.gauges.memory(), shared.config.gauges.disk());
     let load = shared.admission.load();
@@ -52,6 +55,7 @@ pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {
         lease_ttl_ms: timing.lease_ttl_ms,
         reconnect_grace_ms: timing.reconnect_grace_ms,
         slots_away,
+        runs_without_worker: u32::try_from(stranded.len()).unwrap_or(u32::MAX),
         certificate_left_s: certificate::left_s(shared),
     })
 }

@@ -81,8 +81,13 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
     Some(match call {
         "Runs/Open" => of(message, |open: OpenRun| open.run_id),
         "Runs/Cancel" => of(message, |cancel: CancelRun| cancel.run_id),
-        "Runs/Drain" => of(message, |drain: DrainRequest| drain.worker),
-        "Runs/Quarantine" => of(message, |quarantine: QuarantineRequest| quarantine.worker),
+        "Runs/Drain" => of(message, |drain: DrainRequest| {
+            format!("{} {}", if drain.draining { "drain" } else { "undrain" }, drain.worker)
+        }),
+        "Runs/Quarantine" => of(message, |set: QuarantineRequest| {
+            format!("{} {}", if set.quarantined { "quarantine" } else { "release" }, set.worker)
+        }),
+        "Blobs/Collect" => "unused files".to_owned(),
         "Runs/SetTenant" => of(message, |set: SetTenantRequest| format!("{} has weight {}", set.tenant, set.weight)),
         "Cluster/SetToken" => of(message, |set: SetTokenRequest| {
             set.token.map_or_else(|| format!("no {}", set.name), |token| format!("{}, {}", token.name, token.role))

@@ -1,6 +1,8 @@
 //! Identity of a connection, as its certificate or the kernel tells it.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use muster_identity::Holder;
 
@@ -15,4 +17,16 @@ pub struct Caller {
     pub address: Option<SocketAddr>,
     /// Set if the caller is another user of this machine and only the coordinator's own user is served.
     pub stranger: Option<Stranger>,
+    /// Set by the first request that is admitted on the connection.
+    pub(crate) admitted: Arc<AtomicBool>,
+}
+
+impl Caller {
+    pub(crate) fn set_admitted(&self) {
+        self.admitted.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn was_admitted(&self) -> bool {
+        self.admitted.load(Ordering::Relaxed)
+    }
 }

@@ -11,7 +11,6 @@ use muster_identity::tokens::hash;
 use muster_identity::{CertificateRole, Holder, Role, TokenError, TokenFile, TokenRow};
 use muster_proto::v1::Token;
 use tonic::Status;
-use tonic::body::Body;
 use tonic::codegen::http;
 
 use crate::api::methods;
@@ -22,12 +21,6 @@ use crate::auth::tenant::Tenant;
 const CALLER: &str = "muster-caller";
 const AUTHORIZATION: &str = "authorization";
 const SCHEME: &str = "bearer ";
-
-/// Refuses other users of this machine if this coordinator does not serve them.
-pub(crate) fn refuse_strangers<B>(request: &http::Request<B>) -> Result<(), Status> {
-    let stranger = request.extensions().get::<Caller>().and_then(|caller| caller.stranger);
-    stranger.map_or(Ok(()), |stranger| Err(Status::permission_denied(stranger.to_string())))
-}
 
 /// Returns the name that a worker must send in its hello. It is the name in the certificate that this node, or the
 /// forwarding node, checked.
@@ -59,17 +52,8 @@ impl Guard {
         Self { tokens }
     }
 
-    /// Admits the call or returns why not. Its headers then hold only an identity that other nodes may trust.
-    pub(crate) fn admit(&self, request: &mut http::Request<Body>, known: Known<'_>) -> Result<(), Status> {
-        let path = request.uri().path();
-        let Some(method) = methods::find(path) else {
-            return Err(Status::unimplemented(format!("muster has no method {path:?} here")));
-        };
-        self.admit_to(request, method.role, known)
-    }
-
-    /// Does the same for a request that is not a method call and needs this role.
-    pub(crate) fn admit_to<B>(
+    /// Admits a request that needs this role. Its headers then hold only an identity that other nodes may trust.
+    pub(crate) fn admit<B>(
         &self,
         request: &mut http::Request<B>,
         needed: Role,
@@ -96,10 +80,10 @@ impl Guard {
                 (who, role, role.map(|role| Tenant::certified(holder, role)))
             }
         };
+        request.extensions_mut().insert(Who(who.clone()));
         match role {
             Some(role) if role.includes(needed) => {
                 tenant.map(|tenant| request.extensions_mut().insert(tenant));
-                request.extensions_mut().insert(Who(who));
                 Ok(())
             }
             role => {
@@ -108,6 +92,11 @@ impl Guard {
                 Err(Status::permission_denied(format!("{path} needs the role {needed}: {who} has {has}")))
             }
         }
+    }
+
+    /// Returns the refusal if a token that opened a stream has been revoked or has expired since.
+    pub(crate) fn recheck(&self, authorization: &http::HeaderValue, known: Known<'_>) -> Option<Status> {
+        self.of_token(authorization, known).err().filter(|status| status.code() == tonic::Code::Unauthenticated)
     }
 
     fn of_token(
@@ -157,12 +146,17 @@ fn holder(caller: &Caller, vouched: Option<&http::HeaderValue>) -> Result<Holder
 #[cfg(test)]
 mod tests {
     use muster_identity::Expiry;
+    use tonic::body::Body;
 
     use super::*;
     use crate::api::methods::{METHODS, Method};
 
     fn certificate(role: CertificateRole) -> Option<Holder> {
         Some(Holder { role, name: "x".into() })
+    }
+
+    fn role_of(path: &str) -> Role {
+        methods::find(path).unwrap().role
     }
 
     struct Call<'a> {
@@ -181,7 +175,7 @@ mod tests {
         if let Some(vouched) = call.vouched {
             request.headers_mut().insert(CALLER, vouched.parse().unwrap());
         }
-        let admitted = guard.admit(&mut request, &|_| None).map_err(|status| status.code());
+        let admitted = guard.admit(&mut request, role_of(path), &|_| None).map_err(|status| status.code());
         (admitted, request)
     }
 
@@ -242,7 +236,7 @@ mod tests {
             *request.uri_mut() = path.parse().unwrap();
             request.headers_mut().insert(AUTHORIZATION, format!("Bearer {token}").parse().unwrap());
             let known = |sha256: &str| (sha256 == kept.sha256).then(|| kept.clone());
-            Guard::default().admit(&mut request, &known).map_err(|status| status.code())
+            Guard::default().admit(&mut request, role_of(path), &known).map_err(|status| status.code())
         };
         assert_eq!(admit(&kept, "/muster.v1.Runs/Open"), Ok(()));
         assert_eq!(admit(&kept, "/muster.v1.Cluster/Change"), Err(tonic::Code::PermissionDenied));
@@ -308,10 +302,9 @@ mod tests {
     }
 
     #[test]
-    fn unknown_method_or_token_is_refused() {
+    fn unknown_token_is_refused() {
         let guard = Guard::default();
         let client = Call { certificate: certificate(CertificateRole::Client), token: None, vouched: None };
-        assert_eq!(admit(&guard, "/muster.v1.Runs/Nothing", &client).0, Err(tonic::Code::Unimplemented));
         let rubbish = Call { token: Some("x"), ..client };
         assert_eq!(admit(&guard, "/muster.v1.Runs/Status", &rubbish).0, Err(tonic::Code::Unauthenticated));
         let lost = Guard::new(Some(TokenFile::at("/nowhere/tokens")));

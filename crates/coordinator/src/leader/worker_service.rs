@@ -10,6 +10,7 @@ use muster_proto::v1::worker_message::Kind;
 use muster_proto::v1::{Farewell, FetchBlobs, LeftOver, RegisterWorker, WorkerMessage};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::http;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::outbox::{Message, Outbox};
@@ -59,6 +60,8 @@ impl Workers for WorkersService {
         let reader = Reader {
             connection,
             certified,
+            shared: Arc::clone(&self.shared),
+            authorization: request.metadata().as_ref().get(http::header::AUTHORIZATION).cloned(),
             inbound: request.into_inner(),
             inbox: self.shared.urgent(),
             alive: ends.alive,
@@ -81,6 +84,9 @@ struct Reader {
     connection: u64,
     /// Name of the worker to which the certificate was issued.
     certified: Option<String>,
+    shared: Arc<Shared>,
+    /// The worker's token, which is checked again at each heartbeat and request for leases.
+    authorization: Option<http::HeaderValue>,
     inbound: Streaming<WorkerMessage>,
     inbox: mpsc::Sender<Event>,
     alive: watch::Sender<()>,
@@ -154,6 +160,14 @@ impl Reader {
         }
     }
 
+    fn lost_access(&self) -> bool {
+        let Some((guard, token)) = self.shared.config.guard.as_ref().zip(self.authorization.as_ref()) else {
+            return false;
+        };
+        let refusal = guard.recheck(token, &|sha256| self.shared.token(sha256));
+        refusal.inspect(|why| tracing::warn!("closed the stream of a worker: {}", why.message())).is_some()
+    }
+
     /// Returns the next message that this version understands. Returns `None` when either side has ended the stream.
     async fn next(&mut self) -> Option<WorkerEvent> {
         loop {
@@ -170,6 +184,7 @@ impl Reader {
                 }
             };
             match kind {
+                Some(Kind::Heartbeat(_) | Kind::Credits(_)) if self.lost_access() => return None,
                 Some(Kind::Heartbeat(heartbeat)) => {
                     return Some(WorkerEvent::Input(WorkerInput::Heartbeat(heartbeat.seq)));
                 }

@@ -15,16 +15,18 @@ use std::time::Duration;
 use muster_identity::{CertificateRole, Tls, TlsStream};
 use muster_raft::{Dialled, PEER_MAGIC, RaftHandle};
 use rustix::net::sockopt;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
+use tokio::time::Sleep;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::Connected;
 
 use crate::auth::caller::Caller;
 use crate::auth::local_user;
 use crate::limits::{
-    ACCEPTED_MAX, FIRST_BYTES_MS_MAX, KEEPALIVE_ANSWER_MS_MAX, KEEPALIVE_MS, SERVED_CONNECTIONS_MAX,
+    ACCEPTED_MAX, ANONYMOUS_MS_MAX, FIRST_BYTES_MS_MAX, KEEPALIVE_ANSWER_MS_MAX, KEEPALIVE_MS, SERVED_CONNECTIONS_MAX,
     TCP_CONNECTIONS_MAX,
 };
 use crate::net::places::{Place, Places};
@@ -61,9 +63,19 @@ pub struct Accepted {
     caller: Caller,
     /// Held for the life of the connection.
     _served: Place,
+    /// Closes the connection of an unknown caller unless one of its requests is admitted by then.
+    deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl Accepted {
+    fn check_deadline(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        self.deadline.take_if(|_| self.caller.was_admitted());
+        match self.deadline.as_mut().map(|deadline| deadline.as_mut().poll(context)) {
+            Some(Poll::Ready(())) => Err(io::ErrorKind::TimedOut.into()),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns true if the caller is not a gRPC client. It then speaks HTTP/1.1 or an unknown protocol.
     pub(crate) fn speaks_http1(&self) -> bool {
         self.first != HTTP2
@@ -91,8 +103,10 @@ pub enum Callers {
 pub fn accept(listener: TcpListener, raft: RaftHandle, callers: Callers) -> ReceiverStream<io::Result<Accepted>> {
     let (sender, accepted) = mpsc::channel(ACCEPTED_MAX);
     tokio::spawn(async move {
-        let open = Places::new(TCP_CONNECTIONS_MAX);
-        let served = Places::new(SERVED_CONNECTIONS_MAX);
+        // A quarter of the descriptors is left for the log, the files and the other coordinators.
+        let descriptors = raise_descriptor_limit();
+        let open = Places::new(TCP_CONNECTIONS_MAX.min(descriptors / 4));
+        let served = Places::new(SERVED_CONNECTIONS_MAX.min(descriptors / 2));
         while !sender.is_closed() {
             let (stream, from) = match listener.accept().await {
                 Ok(accepted) => accepted,
@@ -135,12 +149,25 @@ pub fn accept(listener: TcpListener, raft: RaftHandle, callers: Callers) -> Rece
                     tracing::warn!(%from, "too many connections are open: dropped one");
                     return;
                 };
+                let is_unknown =
+                    matches!(callers, Callers::Tls(_)) && caller.certificate.is_none() || caller.stranger.is_some();
+                let deadline =
+                    is_unknown.then(|| Box::pin(tokio::time::sleep(Duration::from_millis(ANONYMOUS_MS_MAX))));
                 // If the server has ended, the connection is closed too.
-                let _ = sender.send(Ok(Accepted { first, taken: 0, stream, caller, _served: served })).await;
+                let _ = sender.send(Ok(Accepted { first, taken: 0, stream, caller, _served: served, deadline })).await;
             });
         }
     });
     ReceiverStream::new(accepted)
+}
+
+/// Raises the limit of open files as far as allowed, and returns it. The usual 1,024 is less than the connections need.
+fn raise_descriptor_limit() -> usize {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::warn!(%error, "cannot raise the limit of open files: fewer connections are served");
+    }
+    getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
 }
 
 /// Returns the name of the node to which the caller's certificate was issued.
@@ -266,6 +293,7 @@ impl AsyncWrite for Wire {
 impl AsyncRead for Accepted {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
+        this.check_deadline(context)?;
         let left = &this.first[this.taken..];
         if left.is_empty() {
             return Pin::new(&mut this.stream).poll_read(context, buffer);
@@ -279,7 +307,9 @@ impl AsyncRead for Accepted {
 
 impl AsyncWrite for Accepted {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write(context, bytes)
+        let this = self.get_mut();
+        this.check_deadline(context)?;
+        Pin::new(&mut this.stream).poll_write(context, bytes)
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -19,7 +19,7 @@ use crate::api::cluster_service::ClusterService;
 use crate::api::methods::{self, Route, Weight};
 use crate::api::service::RunsService;
 use crate::auth::audit::Asked;
-use crate::auth::guard;
+use crate::auth::gate;
 use crate::auth::tenant::Tenant;
 use crate::blobs::service::BlobsService;
 use crate::leader::worker_service::WorkersService;
@@ -93,19 +93,18 @@ impl Services {
         if request.method() == http::Method::GET {
             return pages::answer(&self.shared, request).boxed().await.map(Body::new);
         }
-        if let Err(refused) = self.admit(&mut request) {
-            if let Some(audit) = &self.shared.config.audit {
-                audit.refused(Asked::of(&request, forward::was_forwarded(&request)), &refused);
-            }
+        let Some(method) = methods::find(request.uri().path()) else {
+            return Status::unimplemented(format!("muster has no method {:?} here", request.uri().path())).into_http();
+        };
+        if let Err(refused) = gate::admit(&self.shared, &mut request, method.role) {
             return refused.into_http();
         }
-        let Some(method) = methods::find(request.uri().path()) else { return self.answer_here(request).await };
         let weight = method.weight;
         if let Err(refused) = self.shared.admission.admit(weight, self.shared.is_leading()) {
             return refused.into_http();
         }
         match method.route {
-            Route::Here => self.answer_here(request).await,
+            Route::Here => self.answer_locally(request).await,
             Route::Stream => {
                 let shared = &self.shared;
                 match forward::answerer(shared, forward::was_forwarded(&request)).await {
@@ -118,10 +117,14 @@ impl Services {
         }
     }
 
-    fn admit(&self, request: &mut http::Request<Body>) -> Result<(), Status> {
-        guard::refuse_strangers(request)?;
-        let guard = self.shared.config.guard.as_ref();
-        guard.map_or(Ok(()), |guard| guard.admit(request, &|sha256| self.shared.token(sha256)))
+    /// Answers a request that only concerns this node.
+    async fn answer_locally(&self, request: http::Request<Body>) -> http::Response<Body> {
+        let audited = self.shared.config.audit.as_ref().map(|audit| (audit, Asked::of(&request, false)));
+        let response = self.answer_here(request).await;
+        if let Some((audit, asked)) = audited {
+            audit.answered(asked, &[], response.headers());
+        }
+        response
     }
 
     /// Reads the whole request. Refuses a submission if other submissions leave no room for it.
