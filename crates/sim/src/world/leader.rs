@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use muster_core::Effect;
 use muster_core::leader::{Action, Batching, Caller, Leader, Notice, Now, Timing};
+use muster_core::planted::{self, Bug};
 use muster_proto::v1::LogEntry;
 use muster_proto::v1::coordinator_message::Kind as Message;
 
@@ -142,6 +143,7 @@ impl World {
             match action {
                 Action::Send { stream, message } => self.leader_sends(stream, message),
                 Action::Close { stream, .. } => self.leader_closes(stream),
+                Action::Answer { .. } if planted::is(Bug::AcknowledgeEarly) => {}
                 Action::Answer { caller, answer } => {
                     if let Some((client, ticket)) = caller.client() {
                         self.answer(client, ticket, Answer::Command(answer));
