@@ -30,7 +30,7 @@ const MESSAGES_MAX: usize = 256;
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// Counts and latencies that all workers of a pool observed.
-pub(crate) struct Seen {
+pub(crate) struct Observed {
     /// Number of attempts whose report was acknowledged.
     pub(crate) recorded: AtomicU64,
     /// Number of revoked leases and lost streams.
@@ -41,7 +41,7 @@ pub(crate) struct Seen {
 
 /// Pool of workers, which end when this value is dropped.
 pub(crate) struct Pool {
-    pub(crate) seen: Arc<Seen>,
+    pub(crate) seen: Arc<Observed>,
     workers: Vec<JoinHandle<()>>,
 }
 
@@ -50,7 +50,7 @@ impl Pool {
     pub(crate) async fn start(address: &str, workers: usize, slots: u32, task: Duration) -> anyhow::Result<Self> {
         let reports = Histogram::new_with_bounds(1, 60_000_000, 3).context("a histogram")?;
         let seen =
-            Arc::new(Seen { recorded: AtomicU64::new(0), lost: AtomicU64::new(0), reports: Mutex::new(reports) });
+            Arc::new(Observed { recorded: AtomicU64::new(0), lost: AtomicU64::new(0), reports: Mutex::new(reports) });
         let mut pool = Self { seen: Arc::clone(&seen), workers: Vec::new() };
         for number in 0..workers {
             let worker = Worker::connect(address, format!("light-{number}"), slots, task, Arc::clone(&seen)).await?;
@@ -85,11 +85,17 @@ struct Worker {
     running: VecDeque<(Instant, AttemptReport)>,
     unacknowledged: BTreeMap<u64, (Instant, u64)>,
     seq: u64,
-    seen: Arc<Seen>,
+    seen: Arc<Observed>,
 }
 
 impl Worker {
-    async fn connect(address: &str, name: String, slots: u32, task: Duration, seen: Arc<Seen>) -> anyhow::Result<Self> {
+    async fn connect(
+        address: &str,
+        name: String,
+        slots: u32,
+        task: Duration,
+        seen: Arc<Observed>,
+    ) -> anyhow::Result<Self> {
         let (says, said) = mpsc::channel(MESSAGES_MAX);
         let mut stub = tonic::client::Grpc::new(channel_tcp(address, &Access::default())?);
         stub.ready().await.context("a light worker cannot connect")?;

@@ -8,7 +8,7 @@ use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
 use crate::error::ClientError;
-use crate::seen::Seen;
+use crate::seen::SeenIndex;
 
 /// Credentials that a client presents, and the log position that it has seen. The default is no credentials, over plain
 /// connections.
@@ -16,7 +16,7 @@ use crate::seen::Seen;
 pub struct Access {
     tls: Option<Arc<Tls>>,
     pub(crate) authorize: Authorize,
-    pub(crate) seen: Seen,
+    pub(crate) seen: SeenIndex,
 }
 
 impl Access {
@@ -35,7 +35,7 @@ impl Access {
             None => None,
             Some(token) => Some(header(token).ok_or(ClientError::Token)?),
         };
-        Ok(Self { tls: Some(tls), authorize: Authorize(bearer), seen: Seen::default() })
+        Ok(Self { tls: Some(tls), authorize: Authorize(bearer), seen: SeenIndex::default() })
     }
 
     /// Returns the token as it is sent, if there is one. For callers that do not use this client to talk to

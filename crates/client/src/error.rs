@@ -15,7 +15,7 @@ pub enum ClientError {
     Connect {
         /// The address as a user would write it.
         endpoint: String,
-        /// Why.
+        /// The reason.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },

@@ -10,9 +10,9 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 
 /// The highest index of a log entry that any answer may include. Clones share the value.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Seen(Arc<AtomicU64>);
+pub(crate) struct SeenIndex(Arc<AtomicU64>);
 
-impl Seen {
+impl SeenIndex {
     fn note(&self, index: u64) {
         self.0.fetch_max(index, Ordering::Relaxed);
     }
@@ -21,14 +21,14 @@ impl Seen {
 /// Read mode of a client: linearizable or stale. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reading {
-    pub(crate) seen: Seen,
+    pub(crate) seen: SeenIndex,
     /// Lowest log index that a stale answer was complete up to. `None` for linearizable reads.
     stale: Option<Arc<AtomicU64>>,
 }
 
 impl Reading {
     /// Creates settings for linearizable reads.
-    pub(crate) fn new(seen: Seen) -> Self {
+    pub(crate) fn new(seen: SeenIndex) -> Self {
         Self { seen, stale: None }
     }
 
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn stale_read_sends_highest_index() {
-        let reading = Reading::new(Seen::default());
+        let reading = Reading::new(SeenIndex::default());
         reading.answered(&answer(7, false));
         let other = Reading::new(reading.seen.clone());
         other.answered(&answer(5, false));

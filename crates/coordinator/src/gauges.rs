@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use muster_core::leader::Room;
+use muster_core::leader::Usage;
 use muster_machine::Memory;
 use rustix::fs::statvfs;
 
@@ -11,10 +11,10 @@ use crate::limits::{DISK_RESERVE_BYTES_MAX, DISK_RESERVE_SHARE};
 /// Reads memory and disk values. A value that cannot be read is `None`.
 pub trait HostGauges: Send + Sync + 'static {
     /// Returns the memory that this process uses, and its limit.
-    fn memory(&self) -> Option<Room>;
+    fn memory(&self) -> Option<Usage>;
 
     /// Returns the free space on the disk, and the space that must stay free.
-    fn disk(&self) -> Option<Room>;
+    fn disk(&self) -> Option<Usage>;
 }
 
 /// Memory and disk usage of this process, as reported by Linux.
@@ -33,15 +33,15 @@ impl ProcessGauges {
 }
 
 impl HostGauges for ProcessGauges {
-    fn memory(&self) -> Option<Room> {
-        Some(Room { bytes: resident_bytes()?, limit_bytes: self.memory_limit_bytes? })
+    fn memory(&self) -> Option<Usage> {
+        Some(Usage { bytes: resident_bytes()?, limit_bytes: self.memory_limit_bytes? })
     }
 
-    fn disk(&self) -> Option<Room> {
+    fn disk(&self) -> Option<Usage> {
         let stat = statvfs(self.data.as_deref()?).ok()?;
         let total = stat.f_blocks.saturating_mul(stat.f_frsize);
         let limit_bytes = DISK_RESERVE_BYTES_MAX.min(total / DISK_RESERVE_SHARE);
-        Some(Room { bytes: stat.f_bavail.saturating_mul(stat.f_frsize), limit_bytes })
+        Some(Usage { bytes: stat.f_bavail.saturating_mul(stat.f_frsize), limit_bytes })
     }
 }
 

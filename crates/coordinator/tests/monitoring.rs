@@ -13,7 +13,7 @@ use common::{FakeWorker, Host, MemConsensus, Watched, open, tasks, temporary};
 use http_body_util::BodyExt;
 use muster_client::{Access, channel_tcp, submit_run};
 use muster_coordinator::{Clock, HostGauges, SystemClock};
-use muster_core::leader::Room;
+use muster_core::leader::Usage;
 use muster_proto::v1::{Lease, NoteKind, Outcome};
 use muster_raft::Formation;
 use parking_lot::{Condvar, Mutex};
@@ -190,7 +190,7 @@ impl Hanging {
 }
 
 impl HostGauges for Hanging {
-    fn memory(&self) -> Option<Room> {
+    fn memory(&self) -> Option<Usage> {
         let mut hangs = self.hangs.lock();
         if *hangs {
             self.asked.notify_one();
@@ -199,7 +199,7 @@ impl HostGauges for Hanging {
         None
     }
 
-    fn disk(&self) -> Option<Room> {
+    fn disk(&self) -> Option<Usage> {
         None
     }
 }

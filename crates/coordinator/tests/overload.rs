@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use muster_client::{Client, ClientError, Connector, Growing, RetryPolicy, submit_run, submit_run_with};
 use muster_coordinator::limits::{ADD_STREAMS_MAX, WATCHES_MAX};
 use muster_coordinator::{ClusterChange, HostGauges};
-use muster_core::leader::Room;
+use muster_core::leader::Usage;
 use muster_core::limits::UNSEALED_SILENT_MS_MAX;
 use muster_proto::Bytes;
 use muster_proto::blob::BlobDigest;
@@ -29,26 +29,26 @@ use tonic::{Code, Streaming};
 /// Memory and disk readings that the test sets.
 #[derive(Default)]
 struct Gauges {
-    memory: Mutex<Option<Room>>,
-    disk: Mutex<Option<Room>>,
+    memory: Mutex<Option<Usage>>,
+    disk: Mutex<Option<Usage>>,
 }
 
 impl Gauges {
     fn memory_permille(&self, permille: u64) {
-        *self.memory.lock() = Some(Room { bytes: permille << 20, limit_bytes: 1_000 << 20 });
+        *self.memory.lock() = Some(Usage { bytes: permille << 20, limit_bytes: 1_000 << 20 });
     }
 
     fn disk_free(&self, bytes: u64) {
-        *self.disk.lock() = Some(Room { bytes, limit_bytes: 1 << 20 });
+        *self.disk.lock() = Some(Usage { bytes, limit_bytes: 1 << 20 });
     }
 }
 
 impl HostGauges for Gauges {
-    fn memory(&self) -> Option<Room> {
+    fn memory(&self) -> Option<Usage> {
         *self.memory.lock()
     }
 
-    fn disk(&self) -> Option<Room> {
+    fn disk(&self) -> Option<Usage> {
         *self.disk.lock()
     }
 }

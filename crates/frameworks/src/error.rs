@@ -19,7 +19,7 @@ pub enum ListError {
     Unreadable {
         /// File or directory that could not be read.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         source: io::Error,
     },
     /// The path of a command file is a directory.

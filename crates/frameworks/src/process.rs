@@ -37,8 +37,8 @@ pub(crate) fn ask(command: &mut Command, time_max: Duration, bytes_max: u64) -> 
 
 fn listen(child: &mut Child, time_max: Duration, bytes_max: u64) -> io::Result<Answer> {
     let deadline = Instant::now() + time_max;
-    let mut stdout = Heard::new(child.stdout.take().map(OwnedFd::from))?;
-    let mut stderr = Heard::new(child.stderr.take().map(OwnedFd::from))?;
+    let mut stdout = OutputPipe::new(child.stdout.take().map(OwnedFd::from))?;
+    let mut stderr = OutputPipe::new(child.stderr.take().map(OwnedFd::from))?;
     let mut ended: Option<ExitStatus> = None;
     let mut quiet_since = Instant::now();
     loop {
@@ -62,7 +62,7 @@ fn listen(child: &mut Child, time_max: Duration, bytes_max: u64) -> io::Result<A
 }
 
 /// Waits until output arrives, or until it is time to check whether the program has exited.
-fn wait_for(outputs: &[&Heard]) -> io::Result<()> {
+fn wait_for(outputs: &[&OutputPipe]) -> io::Result<()> {
     let open = outputs.iter().filter_map(|output| output.from.as_ref());
     let mut fds: Vec<_> = open.map(|from| PollFd::new(from, PollFlags::IN)).collect();
     let timeout = Timespec { tv_sec: 0, tv_nsec: ANSWER_LOOK_EVERY.subsec_nanos().into() };
@@ -73,13 +73,13 @@ fn wait_for(outputs: &[&Heard]) -> io::Result<()> {
 }
 
 /// Output stream of the program.
-struct Heard {
+struct OutputPipe {
     /// Pipe of the stream; `None` after it was closed.
     from: Option<File>,
     bytes: Vec<u8>,
 }
 
-impl Heard {
+impl OutputPipe {
     fn new(from: Option<OwnedFd>) -> io::Result<Self> {
         if let Some(from) = &from {
             fcntl_setfl(from, fcntl_getfl(from)? | OFlags::NONBLOCK)?;

@@ -32,7 +32,7 @@ pub enum IssueError {
     File {
         /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         #[source]
         source: io::Error,
     },

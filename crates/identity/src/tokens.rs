@@ -40,7 +40,7 @@ pub enum TokenError {
     File {
         /// Path of the file.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// The request makes no sense.

@@ -125,7 +125,7 @@ pub(crate) struct SnapshotStore {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     /// Kept snapshots, oldest first.
-    kept: Mutex<Vec<Kept>>,
+    kept: Mutex<Vec<Inventory>>,
     /// True if nothing may be written any more.
     ended: AtomicBool,
     /// Lock that all writers share.
@@ -133,13 +133,13 @@ pub(crate) struct SnapshotStore {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct Inventory {
     meta: SnapshotMeta,
     path: PathBuf,
     users: Arc<()>,
 }
 
-impl Kept {
+impl Inventory {
     fn new(meta: SnapshotMeta, path: PathBuf) -> Self {
         Self { meta, path, users: Arc::default() }
     }
@@ -169,7 +169,7 @@ impl SnapshotStore {
         for ((index, term), path) in snapshots_of(disk.as_ref(), dir)? {
             let membership = loaded.machine.membership.clone();
             let last_log_id = Some(LogId::new_term_index(term, index));
-            kept.push(Kept::new(SnapshotMeta { last_log_id, last_membership: membership }, path));
+            kept.push(Inventory::new(SnapshotMeta { last_log_id, last_membership: membership }, path));
         }
         debug_assert_eq!(kept.last().map(|kept| &kept.path), loaded.path.as_ref());
         let (ended, writing) = (AtomicBool::new(false), RwLock::default());
@@ -256,7 +256,7 @@ impl SnapshotStore {
 
     /// Returns the snapshot of the state before the first entry, which needs no file.
     pub(crate) fn empty(&self) -> Snapshot {
-        self.snapshot(&Kept::new(SnapshotMeta::default(), self.dir.join("empty")))
+        self.snapshot(&Inventory::new(SnapshotMeta::default(), self.dir.join("empty")))
     }
 
     /// Returns the newest snapshot.
@@ -275,7 +275,7 @@ impl SnapshotStore {
         self.dir.join(format!("{:020}-{:020}{SUFFIX}", last.index(), last.committed_leader_id().term))
     }
 
-    fn snapshot(&self, kept: &Kept) -> Snapshot {
+    fn snapshot(&self, kept: &Inventory) -> Snapshot {
         let snapshot = SnapshotRef { disk: self.disk.clone(), path: kept.path.clone(), users: kept.users.clone() };
         Snapshot { meta: kept.meta.clone(), snapshot }
     }
@@ -284,7 +284,7 @@ impl SnapshotStore {
         let mut all = self.kept.lock();
         // A snapshot that replaces another one takes over its readers, because they may not have opened the file yet.
         let users = all.extract_if(.., |kept| kept.path == path).map(|kept| kept.users).next().unwrap_or_default();
-        all.push(Kept { meta, path, users });
+        all.push(Inventory { meta, path, users });
         all.sort_by_key(|kept| kept.meta.last_log_id);
         let needless = all.len().saturating_sub(SNAPSHOTS_KEPT);
         let needless: Vec<_> = all.drain(..needless).collect();

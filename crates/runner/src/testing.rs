@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::runner::{Runner, with_keeper};
 
 /// Result of a script.
-pub(crate) struct Told {
+pub(crate) struct Transcript {
     /// Messages that were sent, one per line.
     pub(crate) said: Vec<String>,
     /// The output of each test.
@@ -21,7 +21,7 @@ pub(crate) fn run_script(
     script: &str,
     names: &[&str],
     execute: impl FnOnce(&mut Runner, &Program, Vec<Item>) -> io::Result<()>,
-) -> Told {
+) -> Transcript {
     let (mut runner, dir, mut keeper) = with_keeper();
     let path = dir.path().join("program");
     // Another process writes the file. Otherwise a process forked here could still have it open, and it could not be
@@ -58,5 +58,5 @@ pub(crate) fn run_script(
         bytes = rest.to_vec();
     }
     let read = |(_, token)| std::fs::read_to_string(output_of(token)).unwrap_or_default();
-    Told { said, outputs: names.iter().zip(1..).map(read).collect() }
+    Transcript { said, outputs: names.iter().zip(1..).map(read).collect() }
 }

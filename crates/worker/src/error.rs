@@ -18,7 +18,7 @@ pub enum WorkerError {
     Directory {
         /// Path of the directory.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         source: io::Error,
     },
     /// The worker's keeper cannot be started.
@@ -26,7 +26,7 @@ pub enum WorkerError {
     KeeperStart {
         /// The program.
         command: String,
-        /// Why.
+        /// The reason.
         source: io::Error,
     },
     /// The worker's keepers die repeatedly.

@@ -82,13 +82,13 @@ pub async fn run(
         return Err(WorkerError::Config("no coordinator address given".into()));
     }
     let mut left = settle(&config).await?;
-    let shop = shop(&config, channels.clone()).await?;
+    let workspaces = workspaces(&config, channels.clone()).await?;
     let mut uplink = Uplink::new(channels.clone(), config.bearer.clone());
     let stopping = Stopping { shutdown: Box::pin(shutdown), retiring: false, overdue_at: None };
     let looks = tokio::time::interval(Duration::from_millis(KEPT_LOOK_MS));
     let mut outside = Outside { stopping, control, control_closed: false, looks };
     loop {
-        let mut session = Session::new(&config, hello(&config)?, std::mem::take(&mut left), shop.clone());
+        let mut session = Session::new(&config, hello(&config)?, std::mem::take(&mut left), workspaces.clone());
         let ended = run_session(&mut session, &mut uplink, &mut outside).await;
         left = std::mem::take(&mut session.left);
         match ended {
@@ -152,9 +152,12 @@ async fn settle(config: &WorkerConfig) -> Result<LeftOvers, WorkerError> {
     }
 }
 
-/// Opens the shop that makes the files of runs, if this worker makes any. A worker in the submitting process uses the
+/// Opens the workspaces that makes the files of runs, if this worker makes any. A worker in the submitting process uses the
 /// original files.
-async fn shop(config: &WorkerConfig, channels: Vec<Channel>) -> Result<Option<Arc<SharedWorkspaces>>, WorkerError> {
+async fn workspaces(
+    config: &WorkerConfig,
+    channels: Vec<Channel>,
+) -> Result<Option<Arc<SharedWorkspaces>>, WorkerError> {
     if !config.own_data {
         return Ok(None);
     }

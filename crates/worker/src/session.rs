@@ -93,7 +93,7 @@ impl<'a> Session<'a> {
         config: &'a WorkerConfig,
         hello: RegisterWorker,
         left: LeftOvers,
-        shop: Option<Arc<SharedWorkspaces>>,
+        workspaces: Option<Arc<SharedWorkspaces>>,
     ) -> Self {
         Self {
             config,
@@ -113,7 +113,7 @@ impl<'a> Session<'a> {
             grace_ms_max: 0,
             to_prepare: Vec::new(),
             prepared: BTreeMap::new(),
-            workspaces: shop.map(Workspaces::new),
+            workspaces: workspaces.map(Workspaces::new),
         }
     }
 

@@ -48,7 +48,7 @@ pub enum SpoolError {
     Io {
         /// Path of the spool.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         source: io::Error,
     },
     /// A newer version of muster wrote the file.

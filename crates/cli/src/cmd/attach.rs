@@ -19,7 +19,7 @@ pub(crate) async fn attach(context: &Context, args: &AttachArgs) -> CommandResul
         return show_ended(context, &args.reports, reader, &run).await;
     }
     drop(reader);
-    let asked = run.options.as_ref().and_then(|options| programs::Asked::of(options.runner.as_ref()?));
+    let asked = run.options.as_ref().and_then(|options| programs::Invocation::of(options.runner.as_ref()?));
     let slots = asked.map_or(args.hosting.slots, |asked| asked.slots(args.hosting.slots));
     let mut follow = Follow::begin(context, &Hosting { slots }, &args.reports, &run_id, false)?;
     follow.session.client().await?;

@@ -175,7 +175,7 @@ async fn run(context: &Context, raft: &RaftHandle, coordinator: &Coordinator) ->
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
     let (mut formation, mut leadership) = (raft.formation(), raft.leadership());
-    let mut told = Told::default();
+    let mut told = Reported::default();
     loop {
         told.tell(context, raft, &mut formation, &mut leadership)?;
         tokio::select! {
@@ -191,13 +191,13 @@ async fn run(context: &Context, raft: &RaftHandle, coordinator: &Coordinator) ->
 
 /// Status that was already reported to the user.
 #[derive(Default)]
-struct Told {
+struct Reported {
     waiting: String,
     led: Option<(u64, Option<String>)>,
     formed: bool,
 }
 
-impl Told {
+impl Reported {
     fn tell(
         &mut self,
         context: &Context,

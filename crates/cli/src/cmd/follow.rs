@@ -17,7 +17,7 @@ use crate::args::run::{Hosting, ReportArgs};
 use crate::cmd::background_submit::BackgroundSubmit;
 use crate::exit_code::{CommandResult, Failure, INCOMPLETE, INTERRUPTED};
 use crate::host::find::client_failure;
-use crate::host::session::{Said, Session};
+use crate::host::session::{Notices, Session};
 use crate::limits::{LINGER_POLL, PASSED_OUTPUT_BYTES_MAX, REDRAW_EVERY, SUBMISSION_PAUSE_MAX};
 use crate::out;
 use crate::report::{Event, sanitise};
@@ -27,7 +27,7 @@ use crate::signals::Interrupts;
 pub(crate) struct Follow<'a> {
     pub(crate) context: &'a Context,
     pub(crate) session: Arc<Session>,
-    pub(crate) said: Said,
+    pub(crate) said: Notices,
     pub(crate) interrupts: Arc<Interrupts>,
     pub(crate) reporting: Reporting,
     pub(crate) run_id: String,
@@ -53,7 +53,7 @@ enum End {
 /// An event that the loop reacts to.
 enum FollowEvent {
     Watched(Box<Option<Result<WatchEvent, ClientError>>>),
-    Said(String),
+    Notice(String),
     Failed(Failure),
     Grown(Result<Option<Failure>, Failure>),
     Leave,
@@ -63,7 +63,7 @@ enum FollowEvent {
 /// A session for a run that does not exist yet, because its tasks are still being listed.
 pub(crate) struct PendingSession {
     session: Arc<Session>,
-    said: Said,
+    said: Notices,
 }
 
 impl PendingSession {
@@ -229,7 +229,7 @@ impl<'a> Follow<'a> {
             let happened = tokio::select! {
                 biased;
                 failure = &mut failed => FollowEvent::Failed(failure),
-                Some(line) = self.said.recv() => FollowEvent::Said(line),
+                Some(line) = self.said.recv() => FollowEvent::Notice(line),
                 () = self.interrupts.leave() => FollowEvent::Leave,
                 grown = grown(&mut self.grows, &session, &self.run_id) => FollowEvent::Grown(grown),
                 event = watch.next() => FollowEvent::Watched(Box::new(event)),
@@ -240,7 +240,7 @@ impl<'a> Follow<'a> {
                 FollowEvent::Failed(failure) => return Err(failure),
                 FollowEvent::Grown(grown) => (self.grows, self.not_all) = (None, grown?),
                 FollowEvent::Leave => return Ok(End::Detached),
-                FollowEvent::Said(line) => reports.tell(Event::Say(&line)),
+                FollowEvent::Notice(line) => reports.tell(Event::Say(&line)),
                 FollowEvent::Tick => reports.tell(Event::Tick),
                 FollowEvent::Watched(event) => match *event {
                     Some(Ok(event)) => {

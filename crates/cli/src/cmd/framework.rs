@@ -17,7 +17,7 @@ use crate::host::ProjectDir;
 pub(super) enum Chosen {
     Pytest,
     /// Tests that a framework builds into programs. `path` and `words` are the same as in
-    /// [`Asked`](super::programs::Asked).
+    /// [`Invocation`](super::programs::Invocation).
     Programs {
         framework: String,
         path: Option<PathBuf>,

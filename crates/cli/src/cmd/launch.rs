@@ -21,7 +21,7 @@ pub(super) enum Source {
     /// Commands, which are listed already.
     Commands(Box<Selected>),
     /// cargo, Go or an adapter.
-    Programs(programs::Asked),
+    Programs(programs::Invocation),
     Pytest(pytest::Request),
 }
 

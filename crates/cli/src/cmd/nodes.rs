@@ -38,7 +38,7 @@ struct NodeJson<'a> {
 }
 
 /// A member as the cluster knows it, and the member's own answer.
-struct Seen {
+struct MemberView {
     row: NodeRow,
     said: Result<NodesReply, ClientError>,
     checksum: Option<ChecksumReply>,
@@ -69,9 +69,9 @@ pub(crate) async fn nodes(context: &Context, args: &NodesArgs) -> CommandResult 
                 Err(error) => said = Err(error),
             }
         }
-        Seen { row, said, checksum }
+        MemberView { row, said, checksum }
     });
-    let seen: Vec<Seen> = futures::future::join_all(seen).await;
+    let seen: Vec<MemberView> = futures::future::join_all(seen).await;
     let stale_as_of = args.freshness.stale.then_some(best.applied_index);
     if context.json() {
         for one in &seen {
@@ -108,7 +108,7 @@ async fn checksum_of(endpoints: &Endpoints, address: &str) -> Result<ChecksumRep
     endpoints.connect_to(address).await?.checksum().await
 }
 
-fn role<'a>(seen: &Seen, leader: &str) -> &'a str {
+fn role<'a>(seen: &MemberView, leader: &str) -> &'a str {
     match (&seen.said, seen.row.voter) {
         (Ok(_), _) if seen.row.name == leader => "leader",
         (Err(_), true) => "voter",
@@ -117,7 +117,7 @@ fn role<'a>(seen: &Seen, leader: &str) -> &'a str {
     }
 }
 
-fn json<'a>(seen: &'a Seen, leader: &str, scheme: &str) -> NodeJson<'a> {
+fn json<'a>(seen: &'a MemberView, leader: &str, scheme: &str) -> NodeJson<'a> {
     let said = seen.said.as_ref().ok();
     NodeJson {
         id: &seen.row.name,
@@ -155,7 +155,7 @@ fn waiting(said: &NodesReply) -> NodeJson<'_> {
     }
 }
 
-fn table(seen: &[Seen], best: &NodesReply) -> Table<7> {
+fn table(seen: &[MemberView], best: &NodesReply) -> Table<7> {
     let mut table = Table::new([
         ("NODE", Align::Left),
         ("ADDRESS", Align::Left),

@@ -5,7 +5,7 @@ use muster_client::Client;
 use muster_frameworks::Framework;
 use muster_proto::v1::{OutputRequest, RunSummary, TaskRow};
 
-use super::programs::Asked;
+use super::programs::Invocation;
 use crate::exit_code::Failure;
 use crate::host::Reader;
 use crate::limits::FAILURE_OUTPUT_BYTES_MAX;
@@ -33,8 +33,8 @@ pub(super) struct Shown {
 impl Shown {
     pub(super) fn of(run: &RunSummary) -> Self {
         let runner = run.options.as_ref().and_then(|options| options.runner.as_ref());
-        let asked = runner.and_then(Asked::of);
-        let passed = asked.as_ref().is_some_and(Asked::is_verbose);
+        let asked = runner.and_then(Invocation::of);
+        let passed = asked.as_ref().is_some_and(Invocation::is_verbose);
         Self { whole: is_framework(run), passed, coverage: asked.is_some_and(|asked| asked.says_coverage()) }
     }
 }

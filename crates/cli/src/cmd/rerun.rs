@@ -36,7 +36,7 @@ pub(crate) async fn rerun(context: &Context, args: &RerunArgs) -> CommandResult 
     options.description = what.clone();
     let headline = format!("{what} · {} of {} tasks", tasks.len(), run.ledger.unwrap_or_default().selected);
     let mut hosting = Hosting { slots: args.hosting.slots };
-    let source = match options.runner.as_ref().map(programs::Asked::of) {
+    let source = match options.runner.as_ref().map(programs::Invocation::of) {
         None => Source::Commands(Box::default()),
         Some(None) => Source::Pytest(pytest::Request::default()),
         Some(Some(asked)) => {

@@ -62,7 +62,7 @@ fn source(context: &Context, args: &mut RunArgs, commands: bool) -> Result<(Sour
 }
 
 /// Returns the request to a framework whose tests are in programs; `None` if the tests are pytest's.
-fn asked(context: &Context, args: &mut RunArgs) -> Result<Option<programs::Asked>, Failure> {
+fn asked(context: &Context, args: &mut RunArgs) -> Result<Option<programs::Invocation>, Failure> {
     let (chosen, note) = framework::choose(args, &context.place)?;
     if let Some(note) = note {
         out::complain(&note);
@@ -78,7 +78,7 @@ fn asked(context: &Context, args: &mut RunArgs) -> Result<Option<programs::Asked
         };
         return Err(Failure::usage(why));
     };
-    let asked = programs::Asked { framework, path, isolate, split, words };
+    let asked = programs::Invocation { framework, path, isolate, split, words };
     if args.policy.retries > 0 {
         asked.refuse_retries()?;
     }

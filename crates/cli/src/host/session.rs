@@ -19,7 +19,7 @@ use crate::exit_code::Failure;
 use crate::limits::SAID_LINES_MAX;
 
 /// Messages for the user that occur during a run.
-pub(crate) type Said = mpsc::Receiver<String>;
+pub(crate) type Notices = mpsc::Receiver<String>;
 
 /// One command's connection to a coordinator.
 pub(crate) struct Session {
@@ -51,7 +51,7 @@ enum Role {
 
 impl Session {
     /// Creates a session that is not connected yet.
-    pub(crate) fn new(place: ProjectDir, slots_told: Option<u32>) -> (Self, Said) {
+    pub(crate) fn new(place: ProjectDir, slots_told: Option<u32>) -> (Self, Notices) {
         let (say, said) = mpsc::channel(SAID_LINES_MAX);
         let session = Self {
             place,
@@ -66,7 +66,7 @@ impl Session {
     }
 
     /// Creates a session for a command that only writes and then leaves. While it hosts, no tasks run.
-    pub(crate) fn without_worker(place: ProjectDir) -> (Self, Said) {
+    pub(crate) fn without_worker(place: ProjectDir) -> (Self, Notices) {
         let (session, said) = Self::new(place, None);
         (Self { works: false, ..session }, said)
     }

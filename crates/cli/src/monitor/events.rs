@@ -17,7 +17,7 @@ pub(crate) struct Event {
 
 /// Response of a coordinator to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Heard {
+enum Response {
     Answer,
     Nothing,
     /// No process listens at the address.
@@ -31,7 +31,7 @@ pub(crate) struct Known {
     /// True if a leader answered in the last observation.
     led: bool,
     /// By address.
-    nodes: BTreeMap<String, Heard>,
+    nodes: BTreeMap<String, Response>,
     levels: BTreeMap<String, LoadLevel>,
     workers: Option<BTreeMap<String, WorkerRow>>,
 }
@@ -67,15 +67,15 @@ impl Known {
     fn node(&mut self, node: &Node) -> Option<String> {
         let name = if node.name.is_empty() { &node.address } else { &node.name };
         let now = match &node.answer {
-            Ok(_) => Heard::Answer,
-            Err(silence) if silence.refused => Heard::Refusal,
-            Err(_) => Heard::Nothing,
+            Ok(_) => Response::Answer,
+            Err(silence) if silence.refused => Response::Refusal,
+            Err(_) => Response::Nothing,
         };
         let before = self.nodes.insert(node.address.clone(), now);
         let level = node.answer.as_ref().ok().map(|answer| answer.status.level());
         let level_before = level.and_then(|level| self.levels.insert(node.address.clone(), level));
         match (&node.answer, before) {
-            (Ok(_), Some(Heard::Nothing | Heard::Refusal)) => Some(format!("{name} answers again")),
+            (Ok(_), Some(Response::Nothing | Response::Refusal)) => Some(format!("{name} answers again")),
             (Ok(_), None) => Some(format!("{name} is there")),
             (Err(_), before) if before.is_none_or(|before| before == now) => None,
             (Err(silence), _) if silence.refused => Some(format!("{name} is down")),

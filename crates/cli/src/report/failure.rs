@@ -33,7 +33,7 @@ pub(crate) fn block(row: &TaskRow, output: Option<&[u8]>, hints: &Hints, style: 
     }
     let report = last.report.clone().unwrap_or_default();
     text.push_str(&format!("        {}\n", last_line(last, &report, row)));
-    let kept = output.map_or_else(|| Kept::of(&report), |head| Kept { head, tail: &[], left_out: 0 });
+    let kept = output.map_or_else(|| Excerpt::of(&report), |head| Excerpt { head, tail: &[], left_out: 0 });
     text.push_str(&show_output(row.index, &report, &kept, hints, style));
     text
 }
@@ -72,7 +72,7 @@ fn last_line(last: &Attempt, report: &AttemptReport, row: &TaskRow) -> String {
 }
 
 /// Returns the beginning and end of the output, and the command that shows the rest.
-fn show_output(index: u32, report: &AttemptReport, kept: &Kept<'_>, hints: &Hints, style: Style) -> String {
+fn show_output(index: u32, report: &AttemptReport, kept: &Excerpt<'_>, hints: &Hints, style: Style) -> String {
     let colours = if style.colour { Colours::Keep } else { Colours::Drop };
     let bar = style.dim("│");
     let mut text = String::new();
@@ -93,13 +93,13 @@ fn show_output(index: u32, report: &AttemptReport, kept: &Kept<'_>, hints: &Hint
 }
 
 /// Beginning and end of an output. They are cut at line ends if a part between them is left out.
-struct Kept<'a> {
+struct Excerpt<'a> {
     head: &'a [u8],
     tail: &'a [u8],
     left_out: u64,
 }
 
-impl<'a> Kept<'a> {
+impl<'a> Excerpt<'a> {
     fn of(report: &'a AttemptReport) -> Self {
         let (head, tail): (&[u8], &[u8]) = (&report.output_head, &report.output_tail);
         let total = usize::try_from(report.output_bytes).unwrap_or(usize::MAX);

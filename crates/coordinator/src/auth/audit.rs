@@ -48,7 +48,7 @@ pub struct AuditRow {
 pub(crate) struct Who(pub(crate) String);
 
 /// A call before its reply.
-pub(crate) struct Asked {
+pub(crate) struct AuditedCall {
     who: String,
     from: String,
     call: String,
@@ -56,7 +56,7 @@ pub(crate) struct Asked {
     passed_on: bool,
 }
 
-impl Asked {
+impl AuditedCall {
     pub(crate) fn of<B>(request: &http::Request<B>, was_forwarded: bool) -> Self {
         let caller = request.extensions().get::<Caller>();
         let by_node = caller.is_some_and(|caller| match &caller.certificate {
@@ -114,7 +114,7 @@ impl Audit {
     /// Continues the files in a directory. Creates the directory if it is missing.
     ///
     /// # Errors
-    /// Of the disk.
+    /// Fails if the disk does.
     pub fn open(node: &str, dir: &Path) -> io::Result<Self> {
         if !dir.is_dir() {
             DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
@@ -128,7 +128,7 @@ impl Audit {
     }
 
     /// Records a call that was answered. `message` is the request as received.
-    pub(crate) fn answered(&self, asked: Asked, message: &[u8], answer: &http::HeaderMap) {
+    pub(crate) fn answered(&self, asked: AuditedCall, message: &[u8], answer: &http::HeaderMap) {
         let Some(about) = about(&asked.call, message).filter(|_| !asked.passed_on) else { return };
         let refused = Status::from_header_map(answer).filter(|status| status.code() != Code::Ok);
         let is_refused = refused.as_ref().is_some_and(|status| status.code() == Code::PermissionDenied);
@@ -137,13 +137,13 @@ impl Audit {
     }
 
     /// Records a caller that was refused.
-    pub(crate) fn refused(&self, asked: Asked, why: &Status) {
+    pub(crate) fn refused(&self, asked: AuditedCall, why: &Status) {
         self.put(1, asked, String::new(), why.message().to_owned());
     }
 
-    fn put(&self, trail: usize, asked: Asked, about: String, answer: String) {
+    fn put(&self, trail: usize, asked: AuditedCall, about: String, answer: String) {
         let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-        let Asked { who, from, call, .. } = asked;
+        let AuditedCall { who, from, call, .. } = asked;
         let row = AuditRow { time, node: self.node.clone(), who, from, call, about, answer };
         if let Err(lost) = self.rows.try_send((trail, row)) {
             tracing::error!(%lost, "lost a line of the audit trail: the disk is too slow");
@@ -204,7 +204,7 @@ impl Trail {
 /// Returns all lines in a directory, oldest first. A line that was cut off by a power failure is left out.
 ///
 /// # Errors
-/// Of the disk.
+/// Fails if the disk does.
 pub fn audit_rows(dir: &Path) -> io::Result<Vec<AuditRow>> {
     let mut rows = Vec::new();
     for name in TRAILS {

@@ -4,7 +4,7 @@ use muster_identity::{CertificateRole, Role};
 use tonic::Status;
 use tonic::codegen::http;
 
-use super::audit::Asked;
+use super::audit::AuditedCall;
 use super::caller::Caller;
 use crate::shared::Shared;
 
@@ -13,7 +13,7 @@ pub(crate) fn admit<B>(shared: &Shared, request: &mut http::Request<B>, needed: 
     let admitted = check(shared, request, needed);
     match (&admitted, &shared.config.audit) {
         (Ok(()), _) => request.extensions().get().into_iter().for_each(Caller::set_admitted),
-        (Err(refused), Some(audit)) => audit.refused(Asked::of(request, false), refused),
+        (Err(refused), Some(audit)) => audit.refused(AuditedCall::of(request, false), refused),
         (Err(_), None) => {}
     }
     admitted

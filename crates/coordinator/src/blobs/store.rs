@@ -46,7 +46,7 @@ pub(crate) struct BlobStore {
 
 #[derive(Debug, Default)]
 struct Index {
-    blobs: BTreeMap<BlobDigest, Kept>,
+    blobs: BTreeMap<BlobDigest, Inventory>,
     /// Total size of the blobs above.
     bytes: u64,
     /// Bytes reserved for incoming blobs.
@@ -54,7 +54,7 @@ struct Index {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Kept {
+struct Inventory {
     bytes: u64,
     /// Time of the last upload or request. For blobs of an earlier process, it starts when the index was built.
     used: Instant,
@@ -131,7 +131,7 @@ impl BlobStore {
     /// Returns the number of reserved bytes. Some of them may be on the disk already. Blocks.
     ///
     /// # Errors
-    /// Of the disk.
+    /// Fails if the disk does.
     pub(crate) fn promised(&self) -> io::Result<u64> {
         self.with_index(|index| index.reserved)
     }
@@ -252,7 +252,7 @@ impl BlobStore {
     /// Returns true if the blob is on this node, as far as a check without a complete read can tell. Blocks.
     ///
     /// # Errors
-    /// Of the disk.
+    /// Fails if the disk does.
     pub(crate) fn holds(&self, digest: &BlobDigest) -> io::Result<bool> {
         let used = |index: &mut Index| index.blobs.get_mut(digest).map(|kept| kept.used = Instant::now());
         if self.with_index(used)?.is_none() {
@@ -302,10 +302,10 @@ impl BlobStore {
     /// Removes blobs that are not in `keep` and were not used for `age`. Blocks.
     ///
     /// # Errors
-    /// Of the disk.
+    /// Fails if the disk does.
     pub(crate) fn remove_unused(&self, keep: &BTreeSet<BlobDigest>, age: Duration) -> io::Result<Removed> {
         self.with_index(|index| {
-            let unused = |(digest, kept): (&BlobDigest, &Kept)| {
+            let unused = |(digest, kept): (&BlobDigest, &Inventory)| {
                 (!keep.contains(digest) && kept.used.elapsed() >= age).then_some((*digest, kept.bytes))
             };
             let unused: Vec<_> = index.blobs.iter().filter_map(unused).collect();
@@ -388,7 +388,7 @@ fn side_by_side<T: Sync>(all: &[T], each: impl Fn(&T) -> io::Result<()> + Sync) 
 
 impl Index {
     fn put(&mut self, digest: BlobDigest, bytes: u64) {
-        let before = self.blobs.insert(digest, Kept { bytes, used: Instant::now() });
+        let before = self.blobs.insert(digest, Inventory { bytes, used: Instant::now() });
         self.bytes = self.bytes + bytes - before.map_or(0, |before| before.bytes);
     }
 

@@ -35,7 +35,7 @@ pub(crate) enum Event {
     /// Result of archiving a run: the digest of its durable archive, or none if there is no archive.
     Archived { run: u64, digest: Result<Option<Bytes>, String> },
     /// The oldest entry in flight was applied or failed.
-    Landed(Landed),
+    EntryOutcome(EntryOutcome),
     /// Tick of the counter that detects silent workers.
     Tick,
     /// Log time must advance.
@@ -49,7 +49,7 @@ pub(crate) enum Event {
 }
 
 /// Outcome of a proposed entry.
-pub(crate) type Landed = Result<(LogPosition, Applied), ProposeError>;
+pub(crate) type EntryOutcome = Result<(LogPosition, Applied), ProposeError>;
 
 /// Event on a worker's stream.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ pub(crate) enum WorkerEvent {
 pub(crate) struct Sources {
     inbox: mpsc::Receiver<Event>,
     urgent: mpsc::Receiver<Event>,
-    pub(super) flights: FuturesOrdered<BoxFuture<'static, Landed>>,
+    pub(super) flights: FuturesOrdered<BoxFuture<'static, EntryOutcome>>,
     ticks: Interval,
     pub(super) time_due: Option<Instant>,
     leadership: BoxStream<'static, Leadership>,
@@ -104,7 +104,7 @@ impl Sources {
         tokio::select! {
             biased;
             why = &mut self.failed => Event::Failed(why),
-            Some(landed) = self.flights.next(), if flying => Event::Landed(landed),
+            Some(outcome) = self.flights.next(), if flying => Event::EntryOutcome(outcome),
             Some(now) = self.leadership.next() => Event::Leadership(now),
             _ = self.ticks.tick() => Event::Tick,
             Some(()) = time_due => {

@@ -13,7 +13,7 @@ use muster_proto::v1::command::Kind;
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::event::{Event, Landed, ReplySender, Sources};
+use super::event::{EntryOutcome, Event, ReplySender, Sources};
 use super::{MainLoop, Sender};
 use crate::api::refusal::{End, Failure};
 use crate::consensus::{Leadership, ProposeError};
@@ -68,7 +68,7 @@ impl MainLoop {
             Event::ReadOutput(wanted) => self.read_output(wanted),
             Event::SpoolRead { session, reports } => self.spool_read(session, reports),
             Event::Archived { run, digest } => self.archived(run, digest),
-            Event::Landed(landed) => self.entry_landed(landed)?,
+            Event::EntryOutcome(outcome) => self.entry_ended(outcome)?,
             Event::Tick => self.tick(),
             Event::TimeDue => self.leader.advance_time(),
             Event::Leadership(now) => self.lead(now),
@@ -129,7 +129,7 @@ impl MainLoop {
         }
     }
 
-    fn propose(&mut self, Proposal { mut entry, bytes }: Proposal) -> BoxFuture<'static, Landed> {
+    fn propose(&mut self, Proposal { mut entry, bytes }: Proposal) -> BoxFuture<'static, EntryOutcome> {
         let shared = Arc::clone(&self.shared);
         let is_idle = shared.read(|state| state.live_runs().next().is_none());
         entry.wall_ms = self.wall.ms(shared.config.clock.as_ref(), is_idle);
@@ -142,8 +142,8 @@ impl MainLoop {
         }))
     }
 
-    fn entry_landed(&mut self, landed: Landed) -> Result<(), End> {
-        match landed {
+    fn entry_ended(&mut self, outcome: EntryOutcome) -> Result<(), End> {
+        match outcome {
             Ok((at, _)) if at.index <= self.applied_index => {
                 Err(End::Failed(format!("a bug in muster: entry {} was applied after a later one", at.index)))
             }
@@ -168,9 +168,9 @@ impl MainLoop {
     async fn finish(mut self, end: End, mut sources: Sources) {
         if matches!(end, End::ShuttingDown) {
             let until = Instant::now() + Duration::from_millis(SHUTDOWN_MS_MAX);
-            while let Ok(Some(landed)) = tokio::time::timeout_at(until, sources.flights.next()).await {
+            while let Ok(Some(outcome)) = tokio::time::timeout_at(until, sources.flights.next()).await {
                 // A failure has been reported to the entry's callers. Nothing else remains to be stopped.
-                let _ = self.handle(Event::Landed(landed));
+                let _ = self.handle(Event::EntryOutcome(outcome));
             }
         }
         tracing::info!(?end, "the coordinator ends");

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use muster_core::State;
-use muster_core::leader::{Level, Load, Room};
+use muster_core::leader::{Level, Load, Usage};
 use muster_core::state::Tenant;
 use muster_proto::RETRY_PUSHBACK;
 use parking_lot::RwLock;
@@ -162,8 +162,8 @@ impl Admission {
 
     /// Checks whether the disk has room for uploads of clients, with `coming` bytes on their way. Uploads must not use
     /// the space that has to stay free. Another node may have room.
-    pub(crate) fn admit_upload(&self, disk: Option<Room>, coming: u64) -> Result<(), Status> {
-        let Some(Room { bytes: free, limit_bytes: reserve }) = disk else { return Ok(()) };
+    pub(crate) fn admit_upload(&self, disk: Option<Usage>, coming: u64) -> Result<(), Status> {
+        let Some(Usage { bytes: free, limit_bytes: reserve }) = disk else { return Ok(()) };
         if free >= reserve.saturating_add(coming) {
             return Ok(());
         }
@@ -233,11 +233,11 @@ mod tests {
 
     fn at(level: Level) -> Admission {
         let mut load = Load::default();
-        let memory = |bytes| Some(Room { bytes, limit_bytes: 1_000 });
+        let memory = |bytes| Some(Usage { bytes, limit_bytes: 1_000 });
         load.observe(&match level {
             Level::Busy => Gauges { memory: memory(700), ..Gauges::default() },
             Level::Overloaded => Gauges { memory: memory(900), ..Gauges::default() },
-            Level::ReadOnly => Gauges { disk: Some(Room { bytes: 0, limit_bytes: 1 }), ..Gauges::default() },
+            Level::ReadOnly => Gauges { disk: Some(Usage { bytes: 0, limit_bytes: 1 }), ..Gauges::default() },
             Level::Normal | Level::Unspecified => Gauges::default(),
         });
         assert_eq!(load.level(), level);

@@ -18,7 +18,7 @@ use tonic::server::NamedService;
 use crate::api::cluster_service::ClusterService;
 use crate::api::methods::{self, Route, Weight};
 use crate::api::service::RunsService;
-use crate::auth::audit::Asked;
+use crate::auth::audit::AuditedCall;
 use crate::auth::gate;
 use crate::auth::tenant::Tenant;
 use crate::blobs::service::BlobsService;
@@ -119,7 +119,7 @@ impl Services {
 
     /// Answers a request that only concerns this node.
     async fn answer_locally(&self, request: http::Request<Body>) -> http::Response<Body> {
-        let audited = self.shared.config.audit.as_ref().map(|audit| (audit, Asked::of(&request, false)));
+        let audited = self.shared.config.audit.as_ref().map(|audit| (audit, AuditedCall::of(&request, false)));
         let response = self.answer_here(request).await;
         if let Some((audit, asked)) = audited {
             audit.answered(asked, &[], response.headers());
@@ -146,7 +146,7 @@ impl Services {
     async fn answer_again(&self, request: http::Request<Body>, route: Route, weight: Weight) -> http::Response<Body> {
         let shared = &self.shared;
         let was_forwarded = forward::was_forwarded(&request);
-        let audited = shared.config.audit.as_ref().map(|audit| (audit, Asked::of(&request, was_forwarded)));
+        let audited = shared.config.audit.as_ref().map(|audit| (audit, AuditedCall::of(&request, was_forwarded)));
         let (request, _entry) = match self.read(request, weight).await {
             Ok(read) => read,
             Err(status) => return status.into_http(),

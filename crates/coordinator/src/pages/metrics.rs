@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use muster_core::State;
-use muster_core::leader::{Gauges, Level, Room};
+use muster_core::leader::{Gauges, Level, Usage};
 use muster_core::state::{Circuit, Session};
 use muster_proto::v1::{CircuitState, Ledger, Outcome, TaskResult, Totals};
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, prometheus_text};
@@ -27,7 +27,7 @@ pub(super) fn text(shared: &Shared) -> String {
     let gauges = shared.counters.gauges();
     of_node(&mut registry, shared, &gauges);
     of_leader(&mut registry, shared, &gauges);
-    let seen = shared.read(Seen::of);
+    let seen = shared.read(StateValues::of);
     of_cluster(&mut registry, &seen);
     of_totals(&mut registry, &seen.totals);
     let mut text = String::new();
@@ -110,7 +110,7 @@ fn of_node(registry: &mut Registry, shared: &Shared, gauges: &Gauges) {
     let level = if shared.leads() { shared.admission.level() } else { Level::ReadOnly };
     let help = "How much is left to the node: 0 normal, 1 busy, 2 overloaded, 3 read-only";
     gauge(registry, "load_level", help, number_of(level));
-    let (bytes, limit) = (|room: Room| ConstGauge::new(room.bytes), |room: Room| ConstGauge::new(room.limit_bytes));
+    let (bytes, limit) = (|room: Usage| ConstGauge::new(room.bytes), |room: Usage| ConstGauge::new(room.limit_bytes));
     registry.register("memory_bytes", "Main memory that the process uses", Maybe(gauges.memory.map(bytes)));
     registry.register("memory_limit_bytes", "Main memory that it may use", Maybe(gauges.memory.map(limit)));
     registry.register("disk_free_bytes", "Free on the disk of the node's data", Maybe(gauges.disk.map(bytes)));
@@ -144,7 +144,7 @@ fn number_of(level: Level) -> u64 {
 }
 
 /// Values from one read of the replicated state.
-struct Seen {
+struct StateValues {
     totals: Totals,
     runs: u64,
     tasks: Ledger,
@@ -179,7 +179,7 @@ fn number_of_circuit(circuit: &Circuit) -> u64 {
     }
 }
 
-impl Seen {
+impl StateValues {
     fn of(state: &State) -> Self {
         let mut seen = Self {
             totals: state.totals().clone(),
@@ -214,7 +214,7 @@ impl Seen {
 
 /// Registers the current values of the replicated state. They are the same on every node, as far as each node has
 /// applied it.
-fn of_cluster(registry: &mut Registry, seen: &Seen) {
+fn of_cluster(registry: &mut Registry, seen: &StateValues) {
     gauge(registry, "runs", "Runs that have not ended", seen.runs);
     let tasks = &seen.tasks;
     let phases = [

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use muster_proto::v1::{Cause, CauseKind, CircuitState, Outcome, TaskRef};
 
-use super::{Context, first_words};
+use super::{Context, format1_sentences};
 use crate::State;
 use crate::effect::Effect;
 use crate::limits::{CIRCUIT_REASON_BYTES_MAX, CIRCUITS_MAX, SUCCESSES_TO_CLOSE, VOTE_WORN_BY_PASSES};
@@ -129,7 +129,7 @@ impl State {
         circuit.passes = 0;
         circuit.open_for_ms = circuit.next_open_for_ms();
         (circuit.reason, circuit.cause) = match context.format {
-            1 => (bounded(&first_words::of(&why, &why.text)).into(), None),
+            1 => (bounded(&format1_sentences::of(&why, &why.text)).into(), None),
             _ => (Arc::default(), Some(Arc::new(why))),
         };
         let reason = circuit.why();

@@ -11,8 +11,8 @@ mod drain_worker;
 mod ending;
 mod expire_leases;
 mod finish_attempts;
-mod first_words;
 mod format;
+mod format1_sentences;
 mod grant_leases;
 mod judging;
 mod open_run;
@@ -48,7 +48,7 @@ impl Context {
     /// Adds muster's own cause to the report of an attempt.
     fn note(&self, report: &mut AttemptReport, mut why: Cause) {
         if self.format == 1 {
-            report.message = first_words::of(&why, &report.message);
+            report.message = format1_sentences::of(&why, &report.message);
         } else {
             why.before = report.cause.take();
             report.cause = Some(Box::new(why));

@@ -25,11 +25,11 @@ pub struct Gauges {
     /// Runs or tasks in the state, in thousandths of the available room, whichever is higher.
     pub state_permille: u64,
     /// Memory of the process.
-    pub memory: Option<Room>,
+    pub memory: Option<Usage>,
     /// Additional memory that the results of the coordinator's tasks will need, in bytes.
     pub promised_bytes: u64,
     /// Space on the filesystem of the data directory.
-    pub disk: Option<Room>,
+    pub disk: Option<Usage>,
 }
 
 impl Gauges {
@@ -45,14 +45,14 @@ impl Gauges {
 /// Amount and limit of a resource. For memory, these are the bytes in use and the bytes that may be in use. For a disk,
 /// these are the bytes that are free and the bytes that must stay free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Room {
+pub struct Usage {
     /// In bytes.
     pub bytes: u64,
     /// In bytes.
     pub limit_bytes: u64,
 }
 
-impl Room {
+impl Usage {
     fn permille(self) -> u64 {
         self.bytes.saturating_mul(1_000) / self.limit_bytes.max(1)
     }
@@ -135,7 +135,7 @@ fn judge(gauges: &Gauges, marks: Marks) -> (Level, String) {
         }
     };
     let Gauges { queue_permille, wait_ms, state_permille, memory, promised_bytes, disk } = *gauges;
-    if let Some(Room { bytes, limit_bytes }) = disk {
+    if let Some(Usage { bytes, limit_bytes }) = disk {
         // Once the reserve was touched, a little more than the reserve must be free again.
         let needed = match marks {
             Marks::Enter => limit_bytes,
@@ -154,7 +154,7 @@ fn judge(gauges: &Gauges, marks: Marks) -> (Level, String) {
         });
     }
     if let Some(room) = memory {
-        let full = Room { bytes: room.bytes.saturating_add(promised_bytes), ..room };
+        let full = Usage { bytes: room.bytes.saturating_add(promised_bytes), ..room };
         let level = marks.level(full.permille(), MEMORY_PERMILLE_BUSY, MEMORY_PERMILLE_OVERLOADED);
         worse(level, &|text| {
             say(text, format_args!("it uses {} MiB of memory, of {} MiB", mib(room.bytes), mib(room.limit_bytes)));
@@ -188,11 +188,11 @@ mod tests {
     use proptest::prelude::*;
 
     fn memory(permille: u64) -> Gauges {
-        Gauges { memory: Some(Room { bytes: permille << 20, limit_bytes: 1_000 << 20 }), ..Gauges::default() }
+        Gauges { memory: Some(Usage { bytes: permille << 20, limit_bytes: 1_000 << 20 }), ..Gauges::default() }
     }
 
     fn disk(bytes: u64) -> Gauges {
-        Gauges { disk: Some(Room { bytes, limit_bytes: 1_000 }), ..Gauges::default() }
+        Gauges { disk: Some(Usage { bytes, limit_bytes: 1_000 }), ..Gauges::default() }
     }
 
     #[test]
@@ -275,7 +275,7 @@ mod tests {
     }
 
     fn gauges() -> impl Strategy<Value = Gauges> {
-        let room = || (0u64..2_000, 1u64..2_000).prop_map(|(bytes, limit_bytes)| Room { bytes, limit_bytes });
+        let room = || (0u64..2_000, 1u64..2_000).prop_map(|(bytes, limit_bytes)| Usage { bytes, limit_bytes });
         (0u64..1_100, 0u64..10_000, 0u64..1_100, proptest::option::of(room()), proptest::option::of(room())).prop_map(
             |(queue_permille, wait_ms, state_permille, memory, disk)| Gauges {
                 queue_permille,

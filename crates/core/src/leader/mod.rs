@@ -43,7 +43,7 @@ use crate::State;
 pub use action::{Action, Caller, CloseReason, Notice, Unanswered};
 pub use expiry::expire_leases;
 pub use liveness::{Liveness, Timing, Verdicts};
-pub use load::{Gauges, Level, Load, Room};
+pub use load::{Gauges, Level, Load, Usage};
 pub use lost_results::results_missing;
 use next_entry::InFlight;
 pub use next_entry::{Batching, Proposal};

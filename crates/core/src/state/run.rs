@@ -83,7 +83,7 @@ pub struct Run {
 /// Reason and mode of a cancelled run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cancel {
-    /// Why.
+    /// The reason.
     pub reason: CancelReason,
     /// Treatment of the running attempts.
     pub mode: CancelMode,

@@ -24,7 +24,7 @@ pub enum ListingError {
         adapter: String,
         /// The command.
         command: String,
-        /// Why.
+        /// The reason.
         source: io::Error,
     },
     /// The command has failed and printed a reason.
@@ -54,7 +54,7 @@ pub enum ListingError {
     Empty {
         /// Its name.
         adapter: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// The user's words cannot be added to the command, or the command cannot be told where to run.
@@ -64,7 +64,7 @@ pub enum ListingError {
 
 /// Selection and options for the tests of an adapter.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Asked<'a> {
+pub struct ListOptions<'a> {
     /// Selects only tests whose id contains one of these texts; empty selects all.
     pub filters: &'a [String],
     /// Arguments that are added to the command that runs tests.
@@ -77,7 +77,7 @@ pub struct Asked<'a> {
 ///
 /// # Errors
 /// See [`ListingError`].
-pub fn list(adapter: &Adapter, asked: Asked<'_>) -> Result<Listing, ListingError> {
+pub fn list(adapter: &Adapter, asked: ListOptions<'_>) -> Result<Listing, ListingError> {
     let argv = template::extended(&adapter.run, adapter.shell, asked.words).map_err(ListingError::Words)?;
     let dir = adapter.dir.to_str().ok_or_else(|| {
         ListingError::Words(format!(
@@ -183,7 +183,7 @@ mod tests {
 
     fn listed(script: &str, filters: &[&str]) -> Result<Vec<String>, String> {
         let filters: Vec<String> = filters.iter().map(|word| (*word).to_owned()).collect();
-        let asked = Asked { filters: &filters, ..Asked::default() };
+        let asked = ListOptions { filters: &filters, ..ListOptions::default() };
         let listing = list(&adapter(script, ""), asked).map_err(|error| error.to_string())?;
         Ok(listing.tests.into_iter().map(|test| test.name).collect())
     }
@@ -213,7 +213,7 @@ mod tests {
     fn program_gets_words_and_environment() {
         let adapter = adapter("echo a; echo careful >&2", "cwd = '/'\nenv = { A = 'b' }");
         let words = ["-x".to_owned()];
-        let listing = list(&adapter, Asked { words: &words, ..Asked::default() }).expect("fine");
+        let listing = list(&adapter, ListOptions { words: &words, ..ListOptions::default() }).expect("fine");
         let program = &listing.programs[0];
         assert_eq!((program.name.as_str(), program.cwd.as_str(), program.alone), ("a", "/", true));
         assert_eq!((program.argv[2].as_str(), program.dialect.as_str()), ("r \"$1\" -x", "adapter/tap"));
@@ -222,7 +222,8 @@ mod tests {
 
     #[test]
     fn slow_listing_times_out() {
-        let error = list(&adapter("exec sleep 1000", "timeout = '10ms'"), Asked::default()).expect_err("too long");
+        let error =
+            list(&adapter("exec sleep 1000", "timeout = '10ms'"), ListOptions::default()).expect_err("too long");
         assert!(error.to_string().contains("cannot list the tests"), "{error}");
     }
 }

@@ -16,7 +16,7 @@ use super::arguments::Arguments;
 use super::artifacts::{self, Artifacts};
 use super::capture::{self, FILE_VARIABLE, REAL_RUSTDOC_VARIABLE, RUSTDOC, Start};
 use super::harness_words::{Words, kept};
-use super::listing::{Asked, list_all};
+use super::listing::{ListCommand, list_all};
 use super::manifest::{Harness, harness_of};
 use super::user_runner::{Surroundings, runner_variable};
 use crate::programs::{Listing, Test, Whole, program_name, variable, whole_group};
@@ -64,7 +64,7 @@ pub enum CargoError {
     Listing {
         /// The program.
         program: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// A runner is set for targets that match a condition, and rustc does not report whether it matches.
@@ -99,7 +99,7 @@ pub enum CargoError {
     Io {
         /// Path that could not be written or read.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         source: io::Error,
     },
 }
@@ -266,12 +266,12 @@ impl Assembly<'_> {
             names.insert(place, artifact.program_name());
             let harness = harness_of(artifact, Path::new(program));
             if harness != Harness::Unknown {
-                asked.push((place, Asked { start, argv: self.argv(program), args: kept(&start.args), harness }));
+                asked.push((place, ListCommand { start, argv: self.argv(program), args: kept(&start.args), harness }));
             }
         }
-        let (places, asked): (Vec<usize>, Vec<Asked<'_>>) = asked.into_iter().unzip();
+        let (places, asked): (Vec<usize>, Vec<ListCommand<'_>>) = asked.into_iter().unzip();
         let listed = list_all(&asked, self.dir)?;
-        let mut tests: BTreeMap<usize, (&Asked<'_>, Vec<String>)> = BTreeMap::new();
+        let mut tests: BTreeMap<usize, (&ListCommand<'_>, Vec<String>)> = BTreeMap::new();
         for ((place, asked), names) in places.into_iter().zip(&asked).zip(listed) {
             tests.extend(names.map(|names| (place, (asked, names))));
         }
@@ -300,8 +300,8 @@ impl Assembly<'_> {
     }
 
     /// Adds a program and its tests. The tests form one group if they share a process.
-    fn program(&self, listing: &mut Listing, name: String, asked: &Asked<'_>, tests: Vec<String>) {
-        let Asked { start, argv, args, harness } = asked;
+    fn program(&self, listing: &mut Listing, name: String, asked: &ListCommand<'_>, tests: Vec<String>) {
+        let ListCommand { start, argv, args, harness } = asked;
         let dialect = if *harness == Harness::Standard { "libtest" } else { "exit-code" }.to_owned();
         let number = listing.programs.len();
         let together = !self.isolate && !self.split;

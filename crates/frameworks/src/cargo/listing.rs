@@ -11,7 +11,7 @@ use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
 use crate::process::{self, Answer};
 
 /// Program that is asked for its tests.
-pub(super) struct Asked<'a> {
+pub(super) struct ListCommand<'a> {
     pub(super) start: &'a Start,
     /// Command that starts the program, with the user's own runner if there is one.
     pub(super) argv: Vec<String>,
@@ -25,13 +25,13 @@ pub(super) struct Asked<'a> {
 ///
 /// # Errors
 /// Returns the error of the first program that does not answer as expected.
-pub(super) fn list_all(asked: &[Asked<'_>], dir: &Path) -> Result<Vec<Option<Vec<String>>>, CargoError> {
-    let numbered: Vec<(usize, &Asked<'_>)> = asked.iter().enumerate().collect();
-    let list = |(number, asked): &(usize, &Asked<'_>)| list(asked, &dir.join(format!("list{number}")));
+pub(super) fn list_all(asked: &[ListCommand<'_>], dir: &Path) -> Result<Vec<Option<Vec<String>>>, CargoError> {
+    let numbered: Vec<(usize, &ListCommand<'_>)> = asked.iter().enumerate().collect();
+    let list = |(number, asked): &(usize, &ListCommand<'_>)| list(asked, &dir.join(format!("list{number}")));
     process::side_by_side(&numbered, list).into_iter().collect()
 }
 
-fn list(asked: &Asked<'_>, log: &Path) -> Result<Option<Vec<String>>, CargoError> {
+fn list(asked: &ListCommand<'_>, log: &Path) -> Result<Option<Vec<String>>, CargoError> {
     let answer = ask(asked, &asked.args, Some(log))?;
     if asked.harness == Harness::Standard {
         // The log contains only the list, without other output of the program. A harness without a log refuses the
@@ -54,8 +54,8 @@ fn list(asked: &Asked<'_>, log: &Path) -> Result<Option<Vec<String>>, CargoError
     Ok(if all.status.success() && !listed(&all).is_empty() { Some(Vec::new()) } else { None })
 }
 
-fn ask(asked: &Asked<'_>, args: &[String], log: Option<&Path>) -> Result<Answer, CargoError> {
-    let Asked { start, argv, .. } = asked;
+fn ask(asked: &ListCommand<'_>, args: &[String], log: Option<&Path>) -> Result<Answer, CargoError> {
+    let ListCommand { start, argv, .. } = asked;
     let fail = |why: String| CargoError::Listing { program: argv.join(" "), why };
     let (program, own) = argv.split_first().ok_or_else(|| fail("it has no name".into()))?;
     let mut command = Command::new(program);
@@ -67,7 +67,7 @@ fn ask(asked: &Asked<'_>, args: &[String], log: Option<&Path>) -> Result<Answer,
     process::ask(&mut command, LIST_ANSWER_MAX, LIST_BYTES_MAX).map_err(|error| fail(error.to_string()))
 }
 
-fn text_of(asked: &Asked<'_>, answer: &Answer) -> Result<String, CargoError> {
+fn text_of(asked: &ListCommand<'_>, answer: &Answer) -> Result<String, CargoError> {
     if answer.status.success() {
         return Ok(String::from_utf8_lossy(&answer.stdout).into_owned());
     }
@@ -98,7 +98,7 @@ mod tests {
         let argv: Vec<String> = ["sh", "-c", script, "sh"].map(str::to_owned).into();
         let args = args.iter().map(|arg| (*arg).to_owned()).collect();
         let dir = tempfile::tempdir().expect("a temporary directory");
-        list_all(&[Asked { start: &start, argv, args, harness }], dir.path()).map(|mut all| all.remove(0))
+        list_all(&[ListCommand { start: &start, argv, args, harness }], dir.path()).map(|mut all| all.remove(0))
     }
 
     #[test]

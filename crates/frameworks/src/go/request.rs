@@ -45,7 +45,7 @@ pub enum GoError {
     Io {
         /// Path that could not be written or read.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         source: io::Error,
     },
 }

@@ -15,7 +15,7 @@ const ESCAPE_BYTES_MAX: usize = 5;
 const CUT: &str = "\n[cut]\n";
 
 #[derive(Deserialize)]
-struct Said {
+struct JsonEvent {
     #[serde(rename = "type")]
     kind: String,
     #[serde(default)]
@@ -103,7 +103,7 @@ impl LibtestJson {
         is_object
     }
 
-    fn take(&mut self, said: Said, events: &mut Vec<Event>) -> bool {
+    fn take(&mut self, said: JsonEvent, events: &mut Vec<Event>) -> bool {
         match (said.kind.as_str(), said.event.as_deref()) {
             ("suite", Some("started")) => self.suites_open = self.suites_open.saturating_add(1),
             ("suite", Some("ok" | "failed")) => self.suites_open = self.suites_open.saturating_sub(1),
@@ -132,7 +132,7 @@ enum Test {
     Unknown,
 }
 
-fn test(event: &str, id: String, said: &Said) -> Test {
+fn test(event: &str, id: String, said: &JsonEvent) -> Test {
     let outcome = match event {
         "started" => return Test::Event(Event::Started { id }),
         // The test is still running after a long time, or it was only listed.
@@ -180,14 +180,14 @@ fn explain(end: &mut CaseEnd, message: String) {
 }
 
 /// Parses an object whose last text was cut.
-fn closed(head: &[u8]) -> Option<Said> {
+fn closed(head: &[u8]) -> Option<JsonEvent> {
     if !head.starts_with(OBJECT) {
         return None;
     }
     let valid = head.utf8_chunks().next()?.valid();
     (0..=ESCAPE_BYTES_MAX).find_map(|cut| {
         let text = valid.get(..valid.len().checked_sub(cut)?)?;
-        let mut said: Said = serde_json::from_str(&format!("{text}\" }}")).ok()?;
+        let mut said: JsonEvent = serde_json::from_str(&format!("{text}\" }}")).ok()?;
         said.stdout.as_mut()?.push_str(CUT);
         Some(said)
     })

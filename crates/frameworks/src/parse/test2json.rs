@@ -12,7 +12,7 @@ use super::{CaseEnd, CaseOutcome, Event, output};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Said {
+struct JsonEvent {
     action: String,
     #[serde(default)]
     package: String,
@@ -42,7 +42,7 @@ struct Failure {
 
 impl Sink for Test2json {
     fn line(&mut self, line: &[u8], events: &mut Vec<Event>) {
-        match serde_json::from_slice::<Said>(without_newline(line)) {
+        match serde_json::from_slice::<JsonEvent>(without_newline(line)) {
             Ok(said) => self.take(&said, events),
             Err(_) => events.push(output(None, line)),
         }
@@ -64,7 +64,7 @@ impl Sink for Test2json {
 }
 
 impl Test2json {
-    fn take(&mut self, said: &Said, events: &mut Vec<Event>) {
+    fn take(&mut self, said: &JsonEvent, events: &mut Vec<Event>) {
         let outcome = match said.action.as_str() {
             "pass" => CaseOutcome::Passed,
             "fail" => CaseOutcome::Failed,
@@ -96,7 +96,7 @@ impl Test2json {
         }
     }
 
-    fn go_on(&mut self, action: &str, said: &Said, events: &mut Vec<Event>) {
+    fn go_on(&mut self, action: &str, said: &JsonEvent, events: &mut Vec<Event>) {
         let is_test = !said.test.is_empty() && !is_benchmark(&said.test);
         let id = is_test.then(|| said.id());
         match (action, id) {
@@ -142,7 +142,7 @@ impl Test2json {
     }
 }
 
-impl Said {
+impl JsonEvent {
     fn id(&self) -> String {
         match self.package.as_str() {
             "" => id(self.test.as_bytes()),

@@ -19,7 +19,7 @@ use crate::limits::{PEER_ANSWER_MS_MAX, PEER_CHECK_MS, PEER_IDLE_MAX, PEER_REDIA
 use crate::state_machine::Raft;
 
 /// A question, with the node that should answer it and that node's address.
-pub(crate) struct Asked<Q> {
+pub(crate) struct Call<Q> {
     pub(crate) to: u64,
     pub(crate) address: String,
     pub(crate) purpose: Purpose,
@@ -120,7 +120,7 @@ impl LocalNode {
     /// Sends one question and returns its answer. `again`: whether the connection can be used after this answer.
     pub(crate) async fn ask<Q, A>(
         self: &Arc<Self>,
-        asked: Asked<Q>,
+        asked: Call<Q>,
         again: fn(&A) -> bool,
     ) -> io::Result<Result<A, String>>
     where
@@ -134,14 +134,14 @@ impl LocalNode {
 
     async fn exchange<Q, A>(
         self: Arc<Self>,
-        asked: Asked<Q>,
+        asked: Call<Q>,
         again: fn(&A) -> bool,
         tell: oneshot::Sender<io::Result<Result<A, String>>>,
     ) where
         Q: Framed,
         A: Framed,
     {
-        let Asked { to, address, purpose, question, tells_distance } = asked;
+        let Call { to, address, purpose, question, tells_distance } = asked;
         let exchanged = async {
             let mut link = self.link(to, &address, purpose).await?;
             if tell.is_closed() {

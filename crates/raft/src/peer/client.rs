@@ -24,7 +24,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::calls::{Asked, late};
+use super::calls::{Call, late};
 use super::frames;
 use super::link::{Link, Reader, Writer};
 use super::local_node::LocalNode;
@@ -76,8 +76,8 @@ impl Peer {
         self.me.link(self.target, &self.address(), purpose).await
     }
 
-    fn asked<Q>(&self, purpose: Purpose, question: Q, tells_distance: bool) -> Asked<Q> {
-        Asked { to: self.target, address: self.address(), purpose, question, tells_distance }
+    fn asked<Q>(&self, purpose: Purpose, question: Q, tells_distance: bool) -> Call<Q> {
+        Call { to: self.target, address: self.address(), purpose, question, tells_distance }
     }
 
     /// Sends one question on a connection for questions, and returns the answer.

@@ -4,13 +4,13 @@
 //! |---|---|
 //! | [`frames`] | one frame: length, kind, checksum, payload |
 //! | [`messages`] | what is in the frames |
-//! | [`link`] | dialling: the stream, the greeting, the answer |
-//! | [`kept`] | connections that are open, and questions on them |
+//! | [`link`], [`pool`] | open connections |
+//! | [`calls`] | single requests |
 //! | [`client`] | what the Raft library sends |
 //! | [`server`] | what a connection that was accepted may ask |
 //! | [`transfer`] | whole snapshots: resumable, checked before they are used |
-//! | [`handshake`] | who is let in |
-//! | [`vote_guard`] | a node that cut something off its log does not vote before it has caught up |
+//! | [`handshake`] | dialling, the greeting, and the check of callers |
+//! | [`vote_guard`], [`catch_up`] | a node that cut something off its log does not vote before it has caught up |
 //! | [`bootstrap`] | how a new cluster begins, and who waits to be added |
 //!
 //! Each purpose and peer has its own connection (appending, heartbeats, votes and questions, snapshots), so that a

@@ -19,7 +19,7 @@ use crate::runner::Runner;
 use crate::stream::{Step, Stream};
 
 /// Information that was received about the test.
-struct Heard<'a> {
+struct Received<'a> {
     item: &'a Item,
     matching: Matching<'a>,
     /// Cases with the test's own name. If there are any, only they count, because the command may also report tests
@@ -38,7 +38,7 @@ pub(super) fn execute(runner: &mut Runner, program: &Program, dialect: &Dialect,
     let since = Instant::now();
     let command = filled(runner, program, dialect, &[item.name()]);
     let parse = dialect.parse;
-    let mut heard = Heard {
+    let mut heard = Received {
         item,
         matching: Matching::new(parse, &program.cwd),
         own: Tally::default(),
@@ -66,7 +66,7 @@ pub(super) fn execute(runner: &mut Runner, program: &Program, dialect: &Dialect,
 type Ended = Result<End, io::Error>;
 
 /// Runs a command that reports events on its standard output.
-fn listen(runner: &Runner, command: &Filled, format: Format, heard: &mut Heard<'_>) -> io::Result<Ended> {
+fn listen(runner: &Runner, command: &Filled, format: Format, heard: &mut Received<'_>) -> io::Result<Ended> {
     let item = heard.item;
     let lost = Arc::new(AtomicBool::new(false));
     let started = output::open(item).and_then(|output| {
@@ -89,7 +89,7 @@ fn listen(runner: &Runner, command: &Filled, format: Format, heard: &mut Heard<'
 }
 
 /// Runs a command that writes its results to a file.
-fn read(runner: &Runner, command: &Filled, heard: &mut Heard<'_>) -> io::Result<Ended> {
+fn read(runner: &Runner, command: &Filled, heard: &mut Received<'_>) -> io::Result<Ended> {
     let item = heard.item;
     let Some(path) = &command.results else { return Ok(Err(io::Error::other("there is no file for its results"))) };
     let started = results::clear(path)
@@ -112,7 +112,7 @@ fn read(runner: &Runner, command: &Filled, heard: &mut Heard<'_>) -> io::Result<
     Ok(Ok(end))
 }
 
-impl Heard<'_> {
+impl Received<'_> {
     fn take(&mut self, event: Event) {
         match event {
             Event::Ended(case) => self.case(&case),

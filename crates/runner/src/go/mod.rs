@@ -1,12 +1,12 @@
 //! Go's test programs. A batch of tests shares one process, as with `go test`: in Go's order, and in parallel if the
 //! tests ask for it. If a test crashes the process, the remaining tests continue in another one.
 //!
-//! With `-test.v` the program reports events on its output. [`course`] is one process of the program, [`test`] is one
-//! test, and [`asked`] reads the arguments that `go test` gave the program.
+//! With `-test.v` the program reports events on its output. [`batch`] is one process of the program, [`test`] is one
+//! test, and [`flags`] reads the arguments that `go test` gave the program.
 
-mod asked;
-mod course;
+mod batch;
 mod coverage;
+mod flags;
 mod test;
 #[cfg(test)]
 mod tests;
@@ -20,8 +20,8 @@ use muster_frameworks::runner_protocol::{Item, Program};
 
 use crate::limits::GO_NAMES_BYTES_MAX;
 use crate::runner::Runner;
-use asked::Asked;
-use course::BatchProcess;
+use batch::BatchProcess;
+use flags::TestFlags;
 use test::Test;
 
 /// Option that selects the tests.
@@ -31,7 +31,7 @@ const PROFILE: &str = "-test.coverprofile=";
 
 /// Executes tests of `program` and reports their results.
 pub(crate) fn execute(runner: &mut Runner, program: &Program, alone: bool, items: Vec<Item>) -> io::Result<()> {
-    let (asked, named) = (Asked::of(program), runner.by_name(items)?);
+    let (asked, named) = (TestFlags::of(program), runner.by_name(items)?);
     let mut tests: BTreeMap<String, Test> =
         named.into_iter().map(|(name, item)| (name, Test::new(item, alone || asked.verbose))).collect();
     while !tests.is_empty() {
@@ -59,7 +59,12 @@ fn behind(tests: &BTreeMap<String, Test>, alone: bool) -> Option<String> {
 /// Returns the program with arguments that select these tests. They come before all others, because the program ignores
 /// options after the first word that is not an option. An existing pattern keeps its part for subtests. `profile`: file
 /// for the coverage.
-fn told<'a>(program: &Program, asked: &Asked, profile: Option<&Path>, names: impl Iterator<Item = &'a str>) -> Program {
+fn told<'a>(
+    program: &Program,
+    asked: &TestFlags,
+    profile: Option<&Path>,
+    names: impl Iterator<Item = &'a str>,
+) -> Program {
     let mut told = program.clone();
     let mut subtests = String::new();
     told.argv.retain(|word| match word.strip_prefix(RUN) {

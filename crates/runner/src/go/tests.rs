@@ -111,7 +111,7 @@ fn clean_exit_skips_unreported_tests() {
 
 fn argv(words: &[&str]) -> Vec<String> {
     let program = Program { argv: words.iter().map(|word| (*word).to_owned()).collect(), ..Program::default() };
-    let asked = Asked::of(&program);
+    let asked = TestFlags::of(&program);
     told(&program, &asked, asked.profile.as_ref().map(|_| Path::new("/own")), ["TestA", "TestÄ"].into_iter()).argv
 }
 

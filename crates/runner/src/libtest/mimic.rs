@@ -10,7 +10,7 @@ use muster_frameworks::cargo::harness_words::Words;
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 use serde::Deserialize;
 
-use super::course::wait;
+use super::batch::wait;
 use super::flight::{Flight, Since};
 use super::log::Log;
 use super::not_here;

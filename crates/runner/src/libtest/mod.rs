@@ -8,8 +8,8 @@
 //! supports a harness of another project.
 
 mod alone;
+mod batch;
 mod call;
-mod course;
 mod flight;
 mod log;
 mod mimic;
@@ -27,8 +27,8 @@ use muster_frameworks::runner_protocol::{Item, Program};
 use crate::limits::AGAIN_MAX;
 use crate::runner::Runner;
 use crate::unrunnable::not_here;
+use batch::BatchProcess;
 use call::{Call, Scope};
-use course::BatchProcess;
 use log::Log;
 
 /// State that is kept for programs with this harness.

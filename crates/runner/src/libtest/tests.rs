@@ -2,18 +2,18 @@
 //! outputs.
 
 use super::*;
-use crate::testing::{Told, run_script};
+use crate::testing::{Transcript, run_script};
 
 /// Reads the arguments as the harness does: the log's path into `$log`, and the names into `$names`.
 const HARNESS: &str = "log=; names=
     while [ $# -gt 0 ]; do case $1 in --logfile) log=$2; shift;; --*) ;; *) names=\"$names $1\";; esac; shift; done
     entry() { echo \"$*\" >> \"$log\"; }\n";
 
-fn told_of(script: &str, names: &[&str]) -> Told {
+fn told_of(script: &str, names: &[&str]) -> Transcript {
     told_within(AGAIN_MAX, script, names)
 }
 
-fn told_within(again_max: Duration, script: &str, names: &[&str]) -> Told {
+fn told_within(again_max: Duration, script: &str, names: &[&str]) -> Transcript {
     run_script(&(HARNESS.to_owned() + script), names, |runner, program, items| {
         Libtest { again_max, ..Libtest::default() }.execute(runner, program, false, items)
     })

@@ -27,7 +27,7 @@ const USAGE: u8 = 2;
 
 /// Request from the worker.
 #[derive(Debug, PartialEq, Eq)]
-struct Asked {
+struct ListRequest {
     /// Id of the run to which the tests will belong.
     run_id: String,
     /// Directory in which a socket may be created.
@@ -36,7 +36,7 @@ struct Asked {
     argv: Vec<OsString>,
 }
 
-impl Asked {
+impl ListRequest {
     fn of(words: impl IntoIterator<Item = OsString>) -> Result<Self, String> {
         let mut words = words.into_iter();
         let mut next = |what: &str| words.next().ok_or_else(|| format!("{what} is missing"));
@@ -53,7 +53,7 @@ impl Asked {
 
 /// Runs `muster runner list`; `words` are the arguments after it.
 pub(crate) fn main(words: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let asked = match Asked::of(words) {
+    let asked = match ListRequest::of(words) {
         Ok(asked) => asked,
         Err(problem) => {
             complain(&format!("{problem} (muster's worker lists the tests; its version may differ)"));
@@ -74,7 +74,7 @@ pub(crate) fn main(words: impl IntoIterator<Item = OsString>) -> ExitCode {
 ///
 /// # Errors
 /// Returns errors of this machine, not of the suite.
-fn list(asked: &Asked) -> io::Result<bool> {
+fn list(asked: &ListRequest) -> io::Result<bool> {
     let printed = Printed::to_stdout()?;
     let received = receive(asked, &printed)?;
     let mut output = printed.close()?;
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn invalid_command_line_is_refused() {
-        let of = |words: &[&str]| Asked::of(words.iter().map(OsString::from));
+        let of = |words: &[&str]| ListRequest::of(words.iter().map(OsString::from));
         assert!(of(&["pytest", "r", "/d", "python3", "x"]).is_ok_and(|asked| asked.argv.len() == 2));
         for (words, says) in [
             (&[][..], "the framework is missing"),

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use muster_frameworks::limits::LISTED_BYTES_MAX;
 use muster_frameworks::pytest::listing::{Listing, Receiver};
 
-use super::Asked;
+use super::ListRequest;
 use super::printed::Printed;
 use super::socket::Socket;
 use crate::limits::{LIST_DRAIN, LIST_END_MAX, LIST_LOOK, READ_BYTES};
@@ -36,13 +36,13 @@ enum Stopped {
 }
 
 /// Number of received bytes, used to detect silence.
-type Heard = Arc<AtomicU64>;
+type BytesReceived = Arc<AtomicU64>;
 
 /// Starts the framework and receives the list. If there is none, returns the reason as text for users.
 ///
 /// # Errors
 /// Returns errors of this machine, not of the suite.
-pub(super) fn receive(asked: &Asked, printed: &Printed) -> io::Result<Result<Received, String>> {
+pub(super) fn receive(asked: &ListRequest, printed: &Printed) -> io::Result<Result<Received, String>> {
     let socket = Socket::make(&asked.sockets)?;
     let (reader, writer) = io::pipe()?;
     let program = asked.argv[0].display();
@@ -59,7 +59,7 @@ pub(super) fn receive(asked: &Asked, printed: &Printed) -> io::Result<Result<Rec
     };
     // `command` holds the other end of the pipe.
     drop(command);
-    let (heard, heard_printed) = (Heard::default(), Heard::default());
+    let (heard, heard_printed) = (BytesReceived::default(), BytesReceived::default());
     let (end_of_printed, printed_ended) = mpsc::channel();
     let (to, counter) = (printed.clone(), heard_printed.clone());
     thread::spawn(move || {
@@ -84,7 +84,7 @@ pub(super) fn receive(asked: &Asked, printed: &Printed) -> io::Result<Result<Rec
 fn wait(
     child: &mut Child,
     listed: &mpsc::Receiver<Result<Received, Stopped>>,
-    heard: &Heard,
+    heard: &BytesReceived,
 ) -> io::Result<(Result<Received, Stopped>, ExitStatus)> {
     let received = loop {
         match listed.recv_timeout(LIST_LOOK) {
@@ -110,7 +110,7 @@ fn wait(
 
 /// Returns the next value, or `None` after a silence or the time limit. A process that was left behind may hold a
 /// connection, or print noise, without limit.
-fn within_silence<T>(from: &mpsc::Receiver<T>, heard: &Heard, most: Option<Duration>) -> Option<T> {
+fn within_silence<T>(from: &mpsc::Receiver<T>, heard: &BytesReceived, most: Option<Duration>) -> Option<T> {
     let began = Instant::now();
     while most.is_none_or(|most| began.elapsed() < most) {
         let before = heard.load(Ordering::Relaxed);
@@ -132,7 +132,7 @@ fn how(status: ExitStatus) -> String {
 }
 
 /// Forwards the framework's output.
-fn pump(mut from: PipeReader, to: &Printed, heard: &Heard) -> io::Result<()> {
+fn pump(mut from: PipeReader, to: &Printed, heard: &BytesReceived) -> io::Result<()> {
     let mut buffer = vec![0; READ_BYTES];
     loop {
         match from.read(&mut buffer) {
@@ -148,7 +148,7 @@ fn pump(mut from: PipeReader, to: &Printed, heard: &Heard) -> io::Result<()> {
 }
 
 /// Reads the list from the first client that connects.
-fn read(listener: &UnixListener, heard: &Heard) -> Result<Received, Stopped> {
+fn read(listener: &UnixListener, heard: &BytesReceived) -> Result<Received, Stopped> {
     let unusable = |error: &dyn std::fmt::Display| Stopped::Unusable(error.to_string());
     let (mut stream, _) = listener.accept().map_err(|error| unusable(&error))?;
     let (mut receiver, mut frames, mut buffer) = (Receiver::default(), Vec::new(), vec![0; READ_BYTES]);
@@ -180,7 +180,7 @@ mod tests {
     /// Lists tests with this command in place of the framework, in its own directory.
     fn listed(dir: &Path, argv: &[&str]) -> Result<Received, String> {
         let argv = argv.iter().map(Into::into).collect();
-        let asked = Asked { run_id: "r".into(), sockets: dir.into(), argv };
+        let asked = ListRequest { run_id: "r".into(), sockets: dir.into(), argv };
         receive(&asked, &Printed::to(tempfile::tempfile().expect("a file"))).expect("this machine is well")
     }
 

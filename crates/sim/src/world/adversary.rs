@@ -3,7 +3,7 @@
 
 use muster_core::agent::Input;
 use muster_core::leader::limits::MEMORY_PERMILLE_OVERLOADED;
-use muster_core::leader::{Gauges, Room, expire_leases};
+use muster_core::leader::{Gauges, Usage, expire_leases};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::{AddTasks, CancelRun, DrainWorker, Outcome, RegisterWorker, RunOptions, SealRun, TaskSpec};
 
@@ -104,7 +104,7 @@ impl World {
     fn strain(&mut self) {
         let until_us = self.now_us() + self.lasting((1_000, 15_000));
         let Some(leading) = self.leader.as_ref().map(|leader| leader.node) else { return };
-        let room = |bytes| Some(Room { bytes, limit_bytes: 1_000 });
+        let room = |bytes| Some(Usage { bytes, limit_bytes: 1_000 });
         let gauges = if self.chance.adversary.chance(500) {
             Gauges { disk: room(0), ..Gauges::default() }
         } else {

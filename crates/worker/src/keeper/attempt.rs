@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use muster_proto::v1::{KeeperExited, Start, StopCause};
 
-use super::output::Kept;
+use super::output::StoredOutput;
 use super::spawn::Failure;
 use super::sys::Reaped;
 use crate::limits::{KILL_AGAIN_MS, KILL_AGAIN_MS_MAX, SURVIVORS_SETTLE_MS};
@@ -232,7 +232,7 @@ impl Attempt {
     }
 
     /// Returns the record of the ended attempt.
-    pub(crate) fn exited(&self, output: Kept) -> KeeperExited {
+    pub(crate) fn exited(&self, output: StoredOutput) -> KeeperExited {
         let mut exited = KeeperExited {
             started_wall_ms: self.started_wall_ms,
             output_bytes: output.bytes,
@@ -319,7 +319,7 @@ mod tests {
         assert_eq!((attempt.due(149), attempt.due(150)), (None, Some(Due::Kill)));
         assert_eq!(attempt.next_ms(), Some(150 + KILL_AGAIN_MS));
         assert_eq!(attempt.due(150 + KILL_AGAIN_MS), Some(Due::Kill));
-        assert_eq!(attempt.exited(Kept::default()).cause(), StopCause::Timeout);
+        assert_eq!(attempt.exited(StoredOutput::default()).cause(), StopCause::Timeout);
     }
 
     #[test]
@@ -328,7 +328,7 @@ mod tests {
         attempt.due(100);
         attempt.stop(StopCause::Revoked, 200, 10);
         assert_eq!((attempt.due(209), attempt.due(210)), (None, Some(Due::Kill)));
-        assert_eq!(attempt.exited(Kept::default()).cause(), StopCause::Timeout);
+        assert_eq!(attempt.exited(StoredOutput::default()).cause(), StopCause::Timeout);
     }
 
     #[test]
@@ -339,7 +339,7 @@ mod tests {
         assert_eq!(attempt.due(20 + SURVIVORS_SETTLE_MS), Some(Due::Terminate));
         attempt.kill(StopCause::Fenced, 80);
         assert_eq!(attempt.due(80), Some(Due::Kill));
-        let exited = attempt.exited(Kept::default());
+        let exited = attempt.exited(StoredOutput::default());
         assert_eq!((exited.cause(), exited.exit_code, exited.wall_us), (StopCause::Unspecified, 0, 20_000));
     }
 

@@ -23,7 +23,7 @@ pub(crate) struct Scratch {
 
 /// Result of storing an attempt's output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Kept {
+pub(crate) struct StoredOutput {
     pub(crate) bytes: u64,
     /// True if the output could not be stored.
     pub(crate) error: bool,
@@ -77,15 +77,15 @@ impl Scratch {
 
     /// Stores the output after the attempt has ended. `reusable` means that no remaining process could still write to
     /// the file.
-    pub(crate) fn finish(&mut self, path: &Path, reusable: bool) -> Kept {
+    pub(crate) fn finish(&mut self, path: &Path, reusable: bool) -> StoredOutput {
         let kept = self.bytes().and_then(|bytes| {
             if bytes > 0 && self.placed.is_none() {
                 self.move_to(path)?;
             }
-            Ok(Kept { bytes, error: false })
+            Ok(StoredOutput { bytes, error: false })
         });
-        let kept = kept.unwrap_or(Kept { bytes: 0, error: true });
-        if kept != Kept::default() || self.placed.is_some() || !reusable {
+        let kept = kept.unwrap_or(StoredOutput { bytes: 0, error: true });
+        if kept != StoredOutput::default() || self.placed.is_some() || !reusable {
             self.discard();
         }
         kept
@@ -140,7 +140,7 @@ mod tests {
         let mut slot = Slot::new();
         let first = slot.open().metadata().expect("there").ino();
         let target = slot.target();
-        assert_eq!(slot.scratch.finish(&target, true), Kept::default());
+        assert_eq!(slot.scratch.finish(&target, true), StoredOutput::default());
         assert!(!target.exists());
         let before = slot.scratch.open().expect("opened").as_raw_fd();
         assert_eq!(slot.scratch.open().expect("opened").as_raw_fd(), before);
@@ -153,7 +153,7 @@ mod tests {
         let target = slot.target();
         let mut writer = slot.open();
         writer.write_all(b"hello").expect("written");
-        assert_eq!(slot.scratch.finish(&target, true), Kept { bytes: 5, error: false });
+        assert_eq!(slot.scratch.finish(&target, true), StoredOutput { bytes: 5, error: false });
         slot.open();
         writer.write_all(b" again").expect("a survivor writes");
         assert_eq!(fs::read(&target).expect("there"), b"hello again");

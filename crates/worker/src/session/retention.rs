@@ -32,7 +32,7 @@ impl Default for Keep {
 }
 
 /// A directory with a number as its name, and the size of its content.
-struct Kept {
+struct NumberedDir {
     number: u64,
     path: PathBuf,
     bytes: u64,
@@ -76,7 +76,7 @@ impl Keep {
 }
 
 /// Returns the directories in `dir` that have a number as their name.
-fn numbered(dir: &Path) -> io::Result<Vec<Kept>> {
+fn numbered(dir: &Path) -> io::Result<Vec<NumberedDir>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.map_err(|error| named(dir, &error))?,
@@ -93,9 +93,9 @@ fn numbered(dir: &Path) -> io::Result<Vec<Kept>> {
 }
 
 /// Returns the size of a directory. Files that disappear in the meantime do not count.
-fn weigh(number: u64, path: PathBuf) -> io::Result<Kept> {
+fn weigh(number: u64, path: PathBuf) -> io::Result<NumberedDir> {
     let metadata = fs::metadata(&path).map_err(|error| named(&path, &error))?;
-    let mut kept = Kept { number, bytes: 0, changed: metadata.modified()?, path };
+    let mut kept = NumberedDir { number, bytes: 0, changed: metadata.modified()?, path };
     for entry in fs::read_dir(&kept.path).map_err(|error| named(&kept.path, &error))? {
         let Ok(metadata) = entry.and_then(|entry| entry.metadata()) else { continue };
         kept.bytes += metadata.len();

@@ -24,7 +24,7 @@ pub(crate) struct Cache {
 
 #[derive(Debug, Default)]
 struct Index {
-    files: BTreeMap<BlobDigest, Kept>,
+    files: BTreeMap<BlobDigest, Inventory>,
     bytes: u64,
     uses: u64,
     /// Number of workspaces that are being made. While there are any, no file is removed.
@@ -32,7 +32,7 @@ struct Index {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Kept {
+struct Inventory {
     bytes: u64,
     used: u64,
 }
@@ -188,7 +188,7 @@ impl Cache {
         let mut index = self.index.lock();
         index.uses += 1;
         let used = index.uses;
-        let before = index.files.insert(digest, Kept { bytes, used });
+        let before = index.files.insert(digest, Inventory { bytes, used });
         index.bytes = index.bytes + bytes - before.map_or(0, |before| before.bytes);
     }
 

@@ -27,11 +27,11 @@ use crate::rpc::workers_client::WorkersClient;
 /// # Errors
 /// Returns the reason if no coordinator provides a file.
 pub(super) async fn fetch(
-    shop: &SharedWorkspaces,
+    workspaces: &SharedWorkspaces,
     wanted: &BTreeMap<BlobDigest, u64>,
     stop: &Stop,
 ) -> Result<(usize, u64), String> {
-    let SharedWorkspaces { cache, channels, .. } = shop;
+    let SharedWorkspaces { cache, channels, .. } = workspaces;
     let mut got = (0, 0);
     let mut said = String::new();
     for turn in 0..WORKSPACE_FETCH_TRIES_MAX {
@@ -47,7 +47,7 @@ pub(super) async fn fetch(
         let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
         for request in requests(&missing) {
             let fetched = tokio::select! {
-                fetched = fetch_some(shop, &mut client, request, &mut got) => fetched,
+                fetched = fetch_some(workspaces, &mut client, request, &mut got) => fetched,
                 () = stop.stopped() => return Err(Trouble::Stopped.to_string()),
             };
             match fetched {
@@ -83,7 +83,7 @@ fn requests(missing: &[(&BlobDigest, &u64)]) -> Vec<Vec<BlobDigest>> {
 }
 
 async fn fetch_some(
-    shop: &SharedWorkspaces,
+    workspaces: &SharedWorkspaces,
     client: &mut WorkersClient<Channel>,
     digests: Vec<BlobDigest>,
     got: &mut (usize, u64),
@@ -92,13 +92,13 @@ async fn fetch_some(
     let patience = Duration::from_millis(WORKSPACE_STALL_MS_MAX);
     let digests = digests.iter().map(|digest| digest.to_field()).collect();
     let mut request = Request::new(FetchBlobs { digests });
-    if let Some(bearer) = &shop.bearer {
+    if let Some(bearer) = &workspaces.bearer {
         request.metadata_mut().insert("authorization", bearer.clone());
     }
     let asked = tokio::time::timeout(patience, client.fetch(request)).await;
     let mut stream = asked.map_err(stalled)??.into_inner();
     let (sender, receiver) = mpsc::channel(WORKSPACE_CHUNKS_MAX);
-    let keep = Arc::clone(&shop.cache);
+    let keep = Arc::clone(&workspaces.cache);
     let writing = tokio::task::spawn_blocking(move || keep_all(&keep, receiver));
     let passed = pass_on(&mut stream, &sender, patience).await;
     drop(sender);

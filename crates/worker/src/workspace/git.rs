@@ -17,10 +17,10 @@ use crate::limits::SUBMODULES_MAX;
 ///
 /// # Errors
 /// Returns the reason with git's output if that fails.
-pub(super) async fn check_out(shop: &SharedWorkspaces, source: &GitSource, dir: &Path) -> Result<(), Unmade> {
+pub(super) async fn check_out(workspaces: &SharedWorkspaces, source: &GitSource, dir: &Path) -> Result<(), Unmade> {
     // Only one checkout runs at a time, because git locks its repository and does not wait for the lock.
-    let _alone = shop.git_alone.lock().await;
-    let repository = revision(shop, source, dir, Asked::ByUser).await?;
+    let _alone = workspaces.git_alone.lock().await;
+    let repository = revision(workspaces, source, dir, NamedBy::User).await?;
     let mut waiting = submodules::of(&repository, source, dir).await?;
     let mut count = 0;
     while let Some(Submodule { source, dir }) = waiting.pop() {
@@ -29,37 +29,42 @@ pub(super) async fn check_out(shop: &SharedWorkspaces, source: &GitSource, dir: 
             return Err(Unmade::from(format!("the repository has more than {SUBMODULES_MAX} submodules")));
         }
         let made = async {
-            let repository = revision(shop, &source, &dir, Asked::ByRepository).await?;
+            let repository = revision(workspaces, &source, &dir, NamedBy::Repository).await?;
             submodules::of(&repository, &source, &dir).await
         };
         let named =
             |unmade: Unmade| Unmade { why: format!("submodule {}: {}", masked(&source.url), unmade.why), ..unmade };
         waiting.extend(made.await.map_err(named)?);
     }
-    let (repositories, bytes_max) = (shop.git.clone(), shop.git_bytes_max);
+    let (repositories, bytes_max) = (workspaces.git.clone(), workspaces.git_bytes_max);
     if let Err(error) = blocking(move || git_cache::shrink(&repositories, bytes_max)).await {
-        tracing::warn!("cannot remove old repositories in {}: {error}", shop.git.display());
+        tracing::warn!("cannot remove old repositories in {}: {error}", workspaces.git.display());
     }
     Ok(())
 }
 
 /// Source of a repository's address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Asked {
-    ByUser,
+enum NamedBy {
+    User,
     /// The address comes from a repository. Git then reads no local paths of this machine, unless its configuration
     /// allows it.
-    ByRepository,
+    Repository,
 }
 
 /// Writes the files of one revision into a directory. Returns this worker's repository.
-async fn revision(shop: &SharedWorkspaces, source: &GitSource, dir: &Path, asked: Asked) -> Result<PathBuf, Unmade> {
+async fn revision(
+    workspaces: &SharedWorkspaces,
+    source: &GitSource,
+    dir: &Path,
+    asked: NamedBy,
+) -> Result<PathBuf, Unmade> {
     let GitSource { url, commit } = source;
     if commit.len() < 40 || !commit.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(Unmade::from(format!("{commit:?} is not a full commit hash")));
     }
     let name: String = Sha256::digest(url.as_bytes()).iter().map(|byte| format!("{byte:02x}")).collect();
-    let repository = shop.git.join(name);
+    let repository = workspaces.git.join(name);
     if !repository.join("HEAD").exists() {
         git(&repository, [OsStr::new("init"), OsStr::new("--quiet"), OsStr::new("--bare"), repository.as_os_str()])
             .await?;
@@ -83,9 +88,9 @@ async fn revision(shop: &SharedWorkspaces, source: &GitSource, dir: &Path, asked
     Ok(repository)
 }
 
-async fn fetched(repository: &Path, words: &[&str], asked: Asked) -> Result<(), Unmade> {
+async fn fetched(repository: &Path, words: &[&str], asked: NamedBy) -> Result<(), Unmade> {
     let mut command = base(repository);
-    if asked == Asked::ByRepository {
+    if asked == NamedBy::Repository {
         command.env("GIT_PROTOCOL_FROM_USER", "0");
     }
     command.args(words);

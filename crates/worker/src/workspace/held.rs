@@ -14,7 +14,7 @@ use crate::limits::WORKSPACE_FAILED_MS;
 
 /// Files of the runs of one session.
 pub(crate) struct Workspaces {
-    shop: Arc<SharedWorkspaces>,
+    workspaces: Arc<SharedWorkspaces>,
     runs: BTreeMap<u64, Run>,
     making: JoinSet<Finished>,
     /// Finished runs, by id, whose runners may still use their files.
@@ -74,9 +74,9 @@ pub(crate) struct Settled {
 }
 
 impl Workspaces {
-    pub(crate) fn new(shop: Arc<SharedWorkspaces>) -> Self {
+    pub(crate) fn new(workspaces: Arc<SharedWorkspaces>) -> Self {
         Self {
-            shop,
+            workspaces,
             runs: BTreeMap::new(),
             making: JoinSet::new(),
             leaving: BTreeMap::new(),
@@ -102,10 +102,10 @@ impl Workspaces {
 
     fn begin(&mut self, context: &RunContext, mark: &str) -> Files {
         let stop = Arc::new(Stop::default());
-        let shop = Arc::clone(&self.shop);
+        let workspaces = Arc::clone(&self.workspaces);
         let order = Order { context: context.clone(), mark: mark.to_owned(), stop: Arc::clone(&stop) };
         self.making.spawn(async move {
-            let made = make(shop, &order).await;
+            let made = make(workspaces, &order).await;
             Finished { run: order.context.run, made, stop: order.stop }
         });
         Files::Coming { stop, held: Vec::new(), drained: false }
@@ -188,7 +188,7 @@ impl Workspaces {
         match files {
             Files::There(made) => {
                 let root = context.workspace.map(|workspace| workspace.root).unwrap_or_default();
-                self.leaving.insert(context.run_id.clone(), (made, self.shop.departures.begin(root)));
+                self.leaving.insert(context.run_id.clone(), (made, self.workspaces.departures.begin(root)));
                 return Some(context.run_id);
             }
             Files::Coming { stop, .. } => stop.stop(),
@@ -205,9 +205,9 @@ impl Workspaces {
     }
 
     fn give_up(&mut self, made: Made, departure: Option<Departure>) {
-        let shop = Arc::clone(&self.shop);
+        let workspaces = Arc::clone(&self.workspaces);
         self.removing.spawn(async move {
-            remove(&shop, made.places).await;
+            remove(&workspaces, made.places).await;
             drop(departure);
         });
     }

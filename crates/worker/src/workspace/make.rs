@@ -41,18 +41,18 @@ pub(super) struct Order {
 ///
 /// # Errors
 /// Returns a readable reason if the files cannot be made.
-pub(super) async fn make(shop: Arc<SharedWorkspaces>, order: &Order) -> Result<Made, Unmade> {
+pub(super) async fn make(workspaces: Arc<SharedWorkspaces>, order: &Order) -> Result<Made, Unmade> {
     let spec = order.context.workspace.clone().unwrap_or_default();
     let mut made = Made::default();
     let done = match &spec.source {
-        Some(Source::Snapshot(digest)) => snapshot(&shop, order, digest, &mut made).await,
+        Some(Source::Snapshot(digest)) => snapshot(&workspaces, order, digest, &mut made).await,
         Some(Source::Shared(path)) => return Ok(shared(&spec.root, path)?),
-        Some(Source::Git(source)) => revision(&shop, order, source, &spec.root, &mut made).await,
+        Some(Source::Git(source)) => revision(&workspaces, order, source, &spec.root, &mut made).await,
         None => return Err("this worker is too old for the workspace of this run".to_owned().into()),
     };
     let done = match (done, &spec.prepare) {
         (Ok(()), Some(command)) => tokio::select! {
-            done = prepared(&shop, order, command, &made) => done,
+            done = prepared(&workspaces, order, command, &made) => done,
             () = order.stop.stopped() => Err(Trouble::Stopped.to_string().into()),
         },
         (done, _) => done,
@@ -60,7 +60,7 @@ pub(super) async fn make(shop: Arc<SharedWorkspaces>, order: &Order) -> Result<M
     match done {
         Ok(()) => Ok(made),
         Err(unmade) => {
-            remove(&shop, made.places).await;
+            remove(&workspaces, made.places).await;
             Err(unmade)
         }
     }
@@ -77,13 +77,18 @@ fn shared(root: &Bytes, path: &Bytes) -> Result<Made, String> {
     }
 }
 
-async fn snapshot(shop: &Arc<SharedWorkspaces>, order: &Order, digest: &Bytes, made: &mut Made) -> Result<(), Unmade> {
+async fn snapshot(
+    workspaces: &Arc<SharedWorkspaces>,
+    order: &Order,
+    digest: &Bytes,
+    made: &mut Made,
+) -> Result<(), Unmade> {
     let digest = BlobDigest::from_field(digest).ok_or_else(|| "the run names no workspace".to_owned())?;
-    let _busy = shop.cache.busy();
-    let workspace = Arc::new(manifest(shop, digest, &order.stop).await?);
+    let _busy = workspaces.cache.busy();
+    let workspace = Arc::new(manifest(workspaces, digest, &order.stop).await?);
     let mut places = Vec::new();
     for tree in 0..workspace.trees.len() {
-        let place = one_tree(shop, order, &workspace, tree).await?;
+        let place = one_tree(workspaces, order, &workspace, tree).await?;
         places.push((workspace.trees[tree].root.to_vec(), place.path.as_os_str().as_bytes().to_vec()));
         made.places.push(place);
     }
@@ -92,18 +97,18 @@ async fn snapshot(shop: &Arc<SharedWorkspaces>, order: &Order, digest: &Bytes, m
 }
 
 async fn revision(
-    shop: &Arc<SharedWorkspaces>,
+    workspaces: &Arc<SharedWorkspaces>,
     order: &Order,
     source: &GitSource,
     root: &Bytes,
     made: &mut Made,
 ) -> Result<(), Unmade> {
-    let place = begin(shop, order, root).await?;
+    let place = begin(workspaces, order, root).await?;
     let filled = tokio::select! {
-        done = git::check_out(shop, source, &place.unnamed) => done,
+        done = git::check_out(workspaces, source, &place.unnamed) => done,
         () = order.stop.stopped() => Err(Trouble::Stopped.to_string().into()),
     };
-    let completed = filled.and_then(|()| shop.places.complete(&place).map_err(|error| error.to_string().into()));
+    let completed = filled.and_then(|()| workspaces.places.complete(&place).map_err(|error| error.to_string().into()));
     let path = place.path.as_os_str().as_bytes().to_vec();
     made.places.push(place);
     if !completed? {
@@ -115,7 +120,7 @@ async fn revision(
 
 /// Runs the prepare command in the project's directory and with the run's environment.
 async fn prepared(
-    shop: &SharedWorkspaces,
+    workspaces: &SharedWorkspaces,
     order: &Order,
     command: &WorkspacePrepare,
     made: &Made,
@@ -124,14 +129,14 @@ async fn prepared(
     let mut context = RunContext { env: order.context.env.clone(), ..RunContext::default() };
     made.paths.context(&mut context);
     let means = prepare::Means { env: context.env, mark: order.mark.clone() };
-    prepare::prepare(shop, command, &project.path, &means).await
+    prepare::prepare(workspaces, command, &project.path, &means).await
 }
 
 /// Returns the list of the files, and fetches it if necessary.
-async fn manifest(shop: &Arc<SharedWorkspaces>, digest: BlobDigest, stop: &Stop) -> Result<Workspace, String> {
+async fn manifest(workspaces: &Arc<SharedWorkspaces>, digest: BlobDigest, stop: &Stop) -> Result<Workspace, String> {
     for _ in 0..WORKSPACE_ROUNDS_MAX {
-        fetch(shop, &BTreeMap::from([(digest, 0)]), stop).await?;
-        match shop.cache.read(&digest, WORKSPACE_ENCODED_BYTES_MAX) {
+        fetch(workspaces, &BTreeMap::from([(digest, 0)]), stop).await?;
+        match workspaces.cache.read(&digest, WORKSPACE_ENCODED_BYTES_MAX) {
             Ok(bytes) => return workspace::decode(&bytes).map_err(|error| error.to_string()),
             Err(Trouble::Absent(_)) => {}
             Err(trouble) => return Err(trouble.to_string()),
@@ -142,7 +147,7 @@ async fn manifest(shop: &Arc<SharedWorkspaces>, digest: BlobDigest, stop: &Stop)
 
 /// Fetches missing files, writes the tree, and gives its directory the final name.
 async fn one_tree(
-    shop: &Arc<SharedWorkspaces>,
+    workspaces: &Arc<SharedWorkspaces>,
     order: &Order,
     workspace: &Arc<Workspace>,
     at: usize,
@@ -150,14 +155,14 @@ async fn one_tree(
     let wanted: BTreeMap<BlobDigest, u64> = workspace::files_of(&workspace.trees[at]).collect();
     // If something else has appeared at the first place, the second attempt gets another one.
     for _ in 0..2 {
-        let place = begin(shop, order, &workspace.trees[at].root).await?;
-        let filled = fill(shop, &wanted, workspace, at, &place, &order.stop).await;
-        let completed = filled.and_then(|()| shop.places.complete(&place).map_err(|error| error.to_string()));
+        let place = begin(workspaces, order, &workspace.trees[at].root).await?;
+        let filled = fill(workspaces, &wanted, workspace, at, &place, &order.stop).await;
+        let completed = filled.and_then(|()| workspaces.places.complete(&place).map_err(|error| error.to_string()));
         match completed {
             Ok(true) => return Ok(place),
-            Ok(false) => remove(shop, vec![place]).await,
+            Ok(false) => remove(workspaces, vec![place]).await,
             Err(why) => {
-                remove(shop, vec![place]).await;
+                remove(workspaces, vec![place]).await;
                 return Err(why);
             }
         }
@@ -165,17 +170,19 @@ async fn one_tree(
     Err("another file or directory keeps taking the place of the workspace".to_owned())
 }
 
-async fn begin(shop: &Arc<SharedWorkspaces>, order: &Order, root: &Bytes) -> Result<Place, String> {
-    shop.departures.over(root, &order.stop).await;
-    let (nth, run) = (shop.next.fetch_add(1, Ordering::Relaxed), order.context.run);
-    let name = format!("{run}-{:x}-{nth}", shop.process);
-    let (shop, root) = (Arc::clone(shop), root.clone());
-    blocking(move || shop.places.begin(Path::new(OsStr::from_bytes(&root)), &name).map_err(|error| error.to_string()))
-        .await
+async fn begin(workspaces: &Arc<SharedWorkspaces>, order: &Order, root: &Bytes) -> Result<Place, String> {
+    workspaces.departures.over(root, &order.stop).await;
+    let (nth, run) = (workspaces.next.fetch_add(1, Ordering::Relaxed), order.context.run);
+    let name = format!("{run}-{:x}-{nth}", workspaces.process);
+    let (workspaces, root) = (Arc::clone(workspaces), root.clone());
+    blocking(move || {
+        workspaces.places.begin(Path::new(OsStr::from_bytes(&root)), &name).map_err(|error| error.to_string())
+    })
+    .await
 }
 
 async fn fill(
-    shop: &Arc<SharedWorkspaces>,
+    workspaces: &Arc<SharedWorkspaces>,
     wanted: &BTreeMap<BlobDigest, u64>,
     workspace: &Arc<Workspace>,
     at: usize,
@@ -184,11 +191,11 @@ async fn fill(
 ) -> Result<(), String> {
     let mut said = String::new();
     for _ in 0..WORKSPACE_ROUNDS_MAX {
-        let (files, bytes) = fetch(shop, wanted, stop).await?;
+        let (files, bytes) = fetch(workspaces, wanted, stop).await?;
         tracing::info!(files, bytes, wanted = wanted.len(), "fetched the files of a workspace");
-        let (shop, workspace, stop, dir) =
-            (Arc::clone(shop), Arc::clone(workspace), Arc::clone(stop), place.unnamed.clone());
-        let written = blocking(move || tree::write(&shop.cache, &workspace.trees[at], &dir, &stop)).await;
+        let (workspaces, workspace, stop, dir) =
+            (Arc::clone(workspaces), Arc::clone(workspace), Arc::clone(stop), place.unnamed.clone());
+        let written = blocking(move || tree::write(&workspaces.cache, &workspace.trees[at], &dir, &stop)).await;
         match written {
             Ok(()) => return Ok(()),
             Err(trouble @ Trouble::Absent(_)) => said = trouble.to_string(),
@@ -199,14 +206,14 @@ async fn fill(
 }
 
 /// Removes directories. If one cannot be removed, the next process removes it.
-pub(super) async fn remove(shop: &Arc<SharedWorkspaces>, places: Vec<Place>) {
+pub(super) async fn remove(workspaces: &Arc<SharedWorkspaces>, places: Vec<Place>) {
     if places.is_empty() {
         return;
     }
-    let shop = Arc::clone(shop);
+    let workspaces = Arc::clone(workspaces);
     blocking(move || {
         for place in &places {
-            if let Err(error) = shop.places.remove(place) {
+            if let Err(error) = workspaces.places.remove(place) {
                 tracing::error!("cannot remove the files of a run: {error}");
             }
         }

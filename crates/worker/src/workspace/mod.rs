@@ -126,7 +126,7 @@ impl SharedWorkspaces {
     /// Reads the existing files, and removes leftovers of an earlier process. Blocks.
     ///
     /// # Errors
-    /// Of the disk.
+    /// Fails if the disk does.
     pub(crate) fn open(
         data: &DataDir,
         cache_bytes: u64,

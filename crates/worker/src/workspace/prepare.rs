@@ -33,12 +33,12 @@ pub(crate) struct Means {
 /// # Errors
 /// Returns the reason with the command's output if that fails.
 pub(super) async fn prepare(
-    shop: &SharedWorkspaces,
+    workspaces: &SharedWorkspaces,
     prepare: &WorkspacePrepare,
     dir: &Path,
     means: &Means,
 ) -> Result<(), Unmade> {
-    let kept = shop.prepared.join(key_of(prepare, dir));
+    let kept = workspaces.prepared.join(key_of(prepare, dir));
     let (from, to) = (kept.clone(), dir.to_owned());
     let failed = |error: io::Error| Unmade::from(format!("cannot save or reuse the prepared files: {error}"));
     let applied = super::blocking::blocking(move || apply(&from, &to)).await.map_err(failed)?;
@@ -49,7 +49,7 @@ pub(super) async fn prepare(
     let at = dir.to_owned();
     let before = super::blocking::blocking(move || look(&at)).await.map_err(failed)?;
     run(prepare, dir, means).await?;
-    let (from, home) = (dir.to_owned(), shop.prepared.clone());
+    let (from, home) = (dir.to_owned(), workspaces.prepared.clone());
     super::blocking::blocking(move || keep(&from, &before, &home, &kept)).await.map_err(failed)
 }
 
@@ -141,10 +141,10 @@ impl Drop for Running {
 }
 
 /// Values that show if a file was written, by path: inode number, size, change time.
-type Seen = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
+type FileStamps = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
 
-fn look(dir: &Path) -> io::Result<Seen> {
-    let mut seen = Seen::new();
+fn look(dir: &Path) -> io::Result<FileStamps> {
+    let mut seen = FileStamps::new();
     walk(dir, Path::new(""), &mut |below, meta| {
         seen.insert(below.to_owned(), stamp(meta));
         Ok(())
@@ -172,7 +172,7 @@ fn walk(dir: &Path, below: &Path, each: &mut impl FnMut(&Path, &fs::Metadata) ->
 }
 
 /// Keeps files that are new or were changed. The copy gets its final name when it is complete.
-fn keep(dir: &Path, before: &Seen, home: &Path, kept: &Path) -> io::Result<()> {
+fn keep(dir: &Path, before: &FileStamps, home: &Path, kept: &Path) -> io::Result<()> {
     let unnamed = kept.with_extension("incomplete");
     remove(&unnamed)?;
     fs::create_dir_all(&unnamed).map_err(|error| named(&unnamed, error))?;

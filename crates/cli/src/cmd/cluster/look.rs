@@ -29,14 +29,14 @@ pub(super) struct WorkerSeen {
 
 /// All of them.
 #[derive(Debug)]
-pub(super) struct Seen {
+pub(super) struct ClusterView {
     pub(super) nodes: Vec<NodeSeen>,
     pub(super) workers: Vec<WorkerSeen>,
     /// Name of the leader, as the leader itself reports it.
     pub(super) leader: Option<String>,
 }
 
-impl Seen {
+impl ClusterView {
     /// Returns true if every process is alive, there is a leader, and the leader knows every worker.
     pub(super) fn is_whole(&self) -> bool {
         let nodes = self.nodes.iter().all(|one| one.pid.is_some() && one.said.as_ref().is_some_and(is_settled));
@@ -86,7 +86,7 @@ fn is_settled(said: &NodesReply) -> bool {
 ///
 /// # Errors
 /// When this process cannot see the state of other processes.
-pub(super) async fn look(roster: &ClusterFile) -> Result<Seen, Failure> {
+pub(super) async fn look(roster: &ClusterFile) -> Result<ClusterView, Failure> {
     let nodes = roster.coordinators.iter().map(async |member| {
         let pid = pid(member)?;
         let said = match pid {
@@ -106,7 +106,7 @@ pub(super) async fn look(roster: &ClusterFile) -> Result<Seen, Failure> {
         let row = rows.iter().find(|row| row.name == member.name).cloned();
         Ok::<_, Failure>(WorkerSeen { name: member.name.clone(), pid: pid(member)?, row })
     });
-    Ok(Seen { workers: workers.collect::<Result<_, _>>()?, nodes, leader })
+    Ok(ClusterView { workers: workers.collect::<Result<_, _>>()?, nodes, leader })
 }
 
 /// Returns the node that reports itself as leader in the latest term.

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::home::ClusterDir;
-use super::look::{NodeSeen, Seen, WorkerSeen, look};
+use super::look::{ClusterView, NodeSeen, WorkerSeen, look};
 use crate::cmd::Context;
 use crate::exit_code::{CLUSTER, CommandResult, FAILED, Failure, OK};
 use crate::out;
@@ -52,7 +52,7 @@ pub(super) async fn status(context: &Context, home: &ClusterDir) -> CommandResul
     })
 }
 
-pub(super) fn show(context: &Context, cluster: &str, seen: &Seen) -> Result<(), Failure> {
+pub(super) fn show(context: &Context, cluster: &str, seen: &ClusterView) -> Result<(), Failure> {
     if context.json() {
         let nodes = seen.nodes.iter().map(|one| node_json(seen, one)).collect();
         let workers = seen.workers.iter().map(|one| WorkerJson {
@@ -104,7 +104,7 @@ pub(super) fn show(context: &Context, cluster: &str, seen: &Seen) -> Result<(), 
     out::put(&table.show(context.screen.columns, context.screen.style))
 }
 
-fn node_json<'a>(seen: &Seen, one: &'a NodeSeen) -> NodeJson<'a> {
+fn node_json<'a>(seen: &ClusterView, one: &'a NodeSeen) -> NodeJson<'a> {
     NodeJson {
         id: &one.name,
         url: format!("http://{}", one.address),
@@ -115,7 +115,7 @@ fn node_json<'a>(seen: &Seen, one: &'a NodeSeen) -> NodeJson<'a> {
     }
 }
 
-fn worker_state(seen: &Seen, worker: &WorkerSeen) -> &'static str {
+fn worker_state(seen: &ClusterView, worker: &WorkerSeen) -> &'static str {
     match (worker.pid, &worker.row) {
         (None, _) => "down",
         (Some(_), Some(_)) => "ready",

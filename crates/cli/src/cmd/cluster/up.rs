@@ -7,7 +7,7 @@ use rand::RngExt;
 use tokio::time::Instant;
 
 use super::home::{ClusterDir, ClusterFile, Member};
-use super::look::{Seen, look};
+use super::look::{ClusterView, look};
 use super::process::{Process, ephemeral_ports};
 use super::share::share;
 use super::{end_all, say, status};
@@ -172,13 +172,13 @@ pub(super) async fn start_member(home: &ClusterDir, roster: &mut ClusterFile, na
         return Err(Failure::usage(format!("{name} is already running (process {})", process.pid)));
     }
     let before = look(roster).await?;
-    let session = |seen: &Seen| {
+    let session = |seen: &ClusterView| {
         let worker = seen.workers.iter().find(|one| one.name == name);
         worker.and_then(|one| one.row.as_ref()).map(|row| row.session)
     };
     let old = session(&before);
     let pid = spawn(home, roster, name)?;
-    let works = |seen: &Seen| match seen.node(name) {
+    let works = |seen: &ClusterView| match seen.node(name) {
         Some(node) => node.said.as_ref().is_some_and(|said| said.waiting.is_empty() && !said.leader.is_empty()),
         // The leader may still remember the worker's session from before it ended.
         None => session(seen).is_some_and(|session| Some(session) != old),
@@ -195,7 +195,7 @@ async fn wait_for(
     home: &ClusterDir,
     roster: &ClusterFile,
     name: &str,
-    works: impl Fn(&Seen) -> bool,
+    works: impl Fn(&ClusterView) -> bool,
 ) -> Result<(), Failure> {
     let until = Instant::now() + CLUSTER_UP_MAX;
     loop {
@@ -229,7 +229,7 @@ async fn wait_for(
 async fn wait(
     home: &ClusterDir,
     roster: &ClusterFile,
-    done: impl Fn(&Seen) -> bool,
+    done: impl Fn(&ClusterView) -> bool,
     what: &str,
 ) -> Result<(), Failure> {
     let until = Instant::now() + CLUSTER_UP_MAX;
@@ -254,7 +254,7 @@ async fn wait(
 }
 
 /// Returns the names of the members that are not ready yet.
-fn missing(seen: &Seen) -> Vec<String> {
+fn missing(seen: &ClusterView) -> Vec<String> {
     let nodes = seen.nodes.iter().filter(|one| one.said.as_ref().is_none_or(|said| said.leader.is_empty()));
     let workers = seen.workers.iter().filter(|one| one.row.is_none());
     nodes.map(|one| one.name.clone()).chain(workers.map(|one| one.name.clone())).collect()

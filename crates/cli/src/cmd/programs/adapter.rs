@@ -6,10 +6,10 @@ use std::path::Path;
 use muster_frameworks::adapter::{self, Adapter, CONFIG, ListingError, config, listing};
 use muster_frameworks::programs::Listing;
 
-use super::{Asked, failed};
+use super::{Invocation, failed};
 use crate::exit_code::Failure;
 
-/// Separates the words that select tests from the words for the command, in [`Asked::words`].
+/// Separates the words that select tests from the words for the command, in [`Invocation::words`].
 const DIVIDER: &str = "--";
 
 /// Returns the adapters of a project.
@@ -20,14 +20,14 @@ pub(in super::super) fn adapters(root: &Path) -> Result<Vec<Adapter>, Failure> {
     config::read(&root.join(CONFIG)).map_err(|error| Failure::usage(error.to_string()))
 }
 
-/// Returns [`Asked::words`] for an adapter.
+/// Returns [`Invocation::words`] for an adapter.
 pub(in super::super) fn words(paths: &[OsString], command: &[OsString]) -> Vec<OsString> {
     let divider = (!command.is_empty()).then(|| OsString::from(DIVIDER));
     paths.iter().cloned().chain(divider).chain(command.iter().cloned()).collect()
 }
 
 /// Lists.
-pub(super) fn list(asked: &Asked) -> Result<Listing, Failure> {
+pub(super) fn list(asked: &Invocation) -> Result<Listing, Failure> {
     let unknown = || Failure::usage(format!("there is no framework or adapter {}", asked.framework));
     let path = asked.path.as_deref().ok_or_else(unknown)?;
     let adapters = config::read(path).map_err(|error| Failure::usage(error.to_string()))?;
@@ -39,7 +39,7 @@ pub(super) fn list(asked: &Asked) -> Result<Listing, Failure> {
     let (filters, words) = (texts(halves.next())?, texts(halves.next())?);
     // Shell completion adds `./` to a path, but test ids begin without it.
     let filters: Vec<String> = filters.iter().map(|word| word.trim_start_matches("./").to_owned()).collect();
-    let asked = listing::Asked { filters: &filters, words: &words, isolate: asked.isolate };
+    let asked = listing::ListOptions { filters: &filters, words: &words, isolate: asked.isolate };
     adapter::list(adapter, asked).map_err(|error| match error {
         ListingError::Empty { .. } => Failure::nothing_selected(error.to_string()),
         ListingError::Words(_) => Failure::usage(error.to_string()),
@@ -64,7 +64,7 @@ mod tests {
         std::fs::write(dir.path().join(CONFIG), toml).expect("writable");
         let words = words.iter().map(OsString::from).collect();
         let path = Some(dir.path().join(CONFIG));
-        list(&Asked { framework: "a".into(), path, words, ..Asked::default() })
+        list(&Invocation { framework: "a".into(), path, words, ..Invocation::default() })
     }
 
     #[test]

@@ -8,14 +8,14 @@ use muster_frameworks::cargo::arguments::Arguments;
 use muster_frameworks::cargo::{Request, collect};
 use muster_frameworks::programs::Listing;
 
-use super::{Asked, CAPTURE, failed};
+use super::{CAPTURE, Invocation, failed};
 use crate::exit_code::Failure;
 
 /// Path of nextest's configuration file, relative to the root of a workspace.
 const NEXTEST_CONFIG: &str = ".config/nextest.toml";
 
 /// Builds the test programs and lists their tests.
-pub(super) fn list(cwd: &Path, asked: &Asked) -> Result<Listing, Failure> {
+pub(super) fn list(cwd: &Path, asked: &Invocation) -> Result<Listing, Failure> {
     let arguments = Arguments::read(&asked.words).map_err(Failure::usage)?;
     let dir = tempfile::Builder::new().prefix("muster-cargo").tempdir().map_err(|error| failed(&error))?;
     let program = std::env::current_exe().map_err(|error| failed(&error))?;

@@ -17,7 +17,7 @@ use muster_proto::v1::{RunnerSpec, TestProgram};
 use tokio::sync::mpsc;
 
 use super::growing::{Growing, News};
-use super::{Asked, CAPTURE_GO, counted, failed};
+use super::{CAPTURE_GO, Invocation, counted, failed};
 use crate::exit_code::Failure;
 use crate::host::ProjectDir;
 use crate::limits::{GO_COLLECTIONS_KEPT_MAX, GROWING_NEWS_MAX};
@@ -34,7 +34,7 @@ const HOME: &str = "go";
 pub(super) fn begin(
     place: &ProjectDir,
     cwd: &Path,
-    asked: &Asked,
+    asked: &Invocation,
     held: Option<&RunnerSpec>,
 ) -> Result<(Growing, TestProgram), Failure> {
     let arguments = Arguments::read(&asked.words).map_err(Failure::usage)?;

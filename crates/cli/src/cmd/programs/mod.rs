@@ -31,7 +31,7 @@ pub(crate) const CAPTURE_GO: &str = "capture-go";
 
 /// Request to a framework. It is also stored with the run, so that it can be repeated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct Invocation {
     /// Its name.
     pub(super) framework: String,
     /// For cargo: the manifest, unless it is the one that cargo finds itself. For an adapter: its `muster.toml`.
@@ -44,7 +44,7 @@ pub(super) struct Asked {
     pub(super) words: Vec<OsString>,
 }
 
-impl Asked {
+impl Invocation {
     /// Returns the words for [`RunnerSpec::argv`]. The worker replaces them with its own runner.
     fn to_argv(&self) -> Vec<Bytes> {
         let how = match self {
@@ -115,7 +115,12 @@ impl Asked {
 ///
 /// # Errors
 /// Exit code 5 if no test can be run, 4 if there are no tests, 2 for arguments that muster cannot pass on.
-async fn select(place: &ProjectDir, cwd: &Path, asked: Asked, held: Option<&RunnerSpec>) -> Result<Selected, Failure> {
+async fn select(
+    place: &ProjectDir,
+    cwd: &Path,
+    asked: Invocation,
+    held: Option<&RunnerSpec>,
+) -> Result<Selected, Failure> {
     let began = Instant::now();
     if asked.framework == Framework::Go.name() {
         let (mut growing, program) = go::begin(place, cwd, &asked, held)?;
@@ -146,7 +151,7 @@ async fn select(place: &ProjectDir, cwd: &Path, asked: Asked, held: Option<&Runn
 async fn select_all(
     place: &ProjectDir,
     cwd: &Path,
-    asked: Asked,
+    asked: Invocation,
     held: Option<&RunnerSpec>,
 ) -> Result<Selected, Failure> {
     let (began, framework) = (Instant::now(), asked.framework.clone());
@@ -163,7 +168,7 @@ async fn select_all(
 ///
 /// # Errors
 /// Same as for [`select`].
-async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Asked) -> Result<Selected, Failure> {
+async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Invocation) -> Result<Selected, Failure> {
     let mut selected = select_all(place, cwd, asked, None).await?;
     let Some(runner) = &mut selected.runner else { return Ok(selected) };
     let stand_in = |program: &TestProgram| program.dialect == described::DIALECT;
@@ -178,14 +183,14 @@ async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Asked) -> Result<
     Ok(selected)
 }
 
-fn runner(asked: &Asked, programs: Vec<TestProgram>) -> RunnerSpec {
+fn runner(asked: &Invocation, programs: Vec<TestProgram>) -> RunnerSpec {
     // `cargo test` runs one program at a time, but `go test` runs packages in parallel.
     let one_at_a_time = asked.framework == Framework::Cargo.name() && !asked.isolate && !asked.split;
     let (plugin, argv) = (BATCH_PLUGIN.to_owned(), asked.to_argv());
     RunnerSpec { plugin, argv, programs, one_at_a_time, ..RunnerSpec::default() }
 }
 
-fn nothing_in(asked: &Asked) -> Failure {
+fn nothing_in(asked: &Invocation) -> Failure {
     Failure::nothing_selected(format!("nothing selected: {} has no tests", asked.description()))
 }
 
@@ -210,7 +215,7 @@ fn headline(framework: &str, listing: &Listing, seconds: f64) -> String {
     format!("{text} built and listed in {seconds:.2} s")
 }
 
-fn list(cwd: &Path, asked: &Asked) -> Result<Listing, Failure> {
+fn list(cwd: &Path, asked: &Invocation) -> Result<Listing, Failure> {
     match Framework::named(&asked.framework) {
         Some(Framework::Cargo) => cargo::list(cwd, asked),
         _ => adapter::list(asked),
@@ -249,7 +254,7 @@ pub(super) fn still_there(tasks: Vec<TaskSpec>, now: Vec<TaskSpec>) -> (Vec<Task
 ///
 /// # Errors
 /// Same as for [`select`].
-pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Asked) -> Result<Selected, Failure> {
+pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result<Selected, Failure> {
     let (place, cwd) = (&draft.context.place, PathBuf::from(std::ffi::OsStr::from_bytes(&draft.options().cwd)));
     if matches!(draft.goal, Goal::Run { named: false, .. }) {
         draft.connect();
@@ -274,7 +279,7 @@ mod tests {
 
     #[test]
     fn program_options_are_kept_with_run() {
-        let asked = Asked {
+        let asked = Invocation {
             framework: Framework::Cargo.name().into(),
             path: Some("/w/Cargo.toml".into()),
             isolate: true,
@@ -282,9 +287,9 @@ mod tests {
             words: vec!["--lib".into(), "--".into()],
         };
         let spec = RunnerSpec { plugin: BATCH_PLUGIN.into(), argv: asked.to_argv(), ..RunnerSpec::default() };
-        assert_eq!(Asked::of(&spec), Some(asked.clone()));
+        assert_eq!(Invocation::of(&spec), Some(asked.clone()));
         assert_eq!(asked.description(), "cargo test --manifest-path /w/Cargo.toml --lib --");
-        assert_eq!(Asked::of(&RunnerSpec::default()), None);
+        assert_eq!(Invocation::of(&RunnerSpec::default()), None);
     }
 
     #[test]

@@ -21,7 +21,7 @@ use super::child;
 use super::loaded::{Loaded, Printed};
 use super::{suite, verdict};
 use crate::exit_code::Failure;
-use crate::host::session::Said;
+use crate::host::session::Notices;
 use crate::host::{Session, socket};
 use crate::limits::{COLLECT_DRAIN, COLLECT_END_WAIT_MAX, COLLECT_OUTPUT_BYTES_MAX, COLLECT_READ_BYTES, REDRAW_EVERY};
 use crate::report::{Event, Reports, attempt};
@@ -122,20 +122,20 @@ impl Drop for Socket {
 
 /// Progress of a listing.
 #[derive(Default)]
-struct Seen {
+struct ListingProgress {
     bytes: Cell<u64>,
     items: Cell<usize>,
 }
 
 async fn receive(
     session: &Session,
-    said: &mut Said,
+    said: &mut Notices,
     reports: &mut Reports,
     listener: UnixListener,
     ended: &mut oneshot::Receiver<RunnersEnded>,
     began: Instant,
 ) -> Result<Listing, Stopped> {
-    let seen = Seen::default();
+    let seen = ListingProgress::default();
     let reading = read(listener, &seen);
     let failed = session.failed();
     tokio::pin!(reading, failed);
@@ -189,7 +189,7 @@ async fn how_it_ended(
 }
 
 /// Waits for the connection and reads the listing from it.
-async fn read(listener: UnixListener, seen: &Seen) -> Result<Listing, Stopped> {
+async fn read(listener: UnixListener, seen: &ListingProgress) -> Result<Listing, Stopped> {
     let (mut stream, _) = listener.accept().await.map_err(Stopped::Unconnected)?;
     let mut receiver = Receiver::default();
     let mut buffer = vec![0; COLLECT_READ_BYTES];

@@ -20,7 +20,7 @@ use crate::report::duration;
 
 /// Messages that were already printed, so that each is printed only once.
 #[derive(Default)]
-struct Told {
+struct Reported {
     verdict: String,
     findings: BTreeMap<(Problem, String), String>,
     /// Repairs that the last check planned, and whether the reason for not doing them was reported.
@@ -44,7 +44,7 @@ pub(super) async fn run(context: &Context, mut workshop: Workshop, _lock: Lock) 
 
 async fn look_after(context: &Context, workshop: &mut Workshop) -> CommandResult {
     let mut record = Record::read(workshop.dir())?;
-    let (mut told, mut pause) = (Told::default(), Duration::ZERO);
+    let (mut told, mut pause) = (Reported::default(), Duration::ZERO);
     let mut watcher = Watcher::new(workshop.endpoints.clone());
     loop {
         let (again, seen) = watcher.look(pause).await;
@@ -67,7 +67,7 @@ async fn look_after(context: &Context, workshop: &mut Workshop) -> CommandResult
     }
 }
 
-impl Told {
+impl Reported {
     /// Reports new findings, and findings that no longer apply.
     fn findings(&mut self, context: &Context, found: &Diagnosis) {
         let health = &found.health;

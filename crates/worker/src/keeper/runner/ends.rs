@@ -174,7 +174,7 @@ fn crashed(process: &Attempt, runner: &Runner, current: Current) -> KeeperExited
         timeout_ms: current.start.timeout_ms,
         started_wall_ms: current.started_wall_ms,
         wall_us: process.root_ended_us().saturating_sub(current.started_us),
-        ..process.exited(super::super::output::Kept::default())
+        ..process.exited(super::super::output::StoredOutput::default())
     };
     if exited.cause() == StopCause::Unspecified {
         exited.set_reported(Outcome::Crashed);

@@ -32,7 +32,7 @@ pub(crate) struct Hub {
 }
 
 /// Message from a connection, with the id of its process. `None` stands for the end of the connection.
-pub(super) type Heard = (u64, Option<RunnerMessage>);
+pub(super) type Incoming = (u64, Option<RunnerMessage>);
 
 impl Hub {
     /// Listens next to the spool, or in a directory for temporary files if that path is too long for a socket. A
@@ -68,7 +68,7 @@ impl Hub {
     }
 
     /// Accepts new connections and returns all messages received, in order for each connection.
-    pub(super) fn receive(&mut self) -> io::Result<Vec<Heard>> {
+    pub(super) fn receive(&mut self) -> io::Result<Vec<Incoming>> {
         self.accept()?;
         let mut heard = Vec::new();
         for connection in &mut self.connections {
@@ -99,7 +99,7 @@ impl Hub {
 
     /// Reports processes whose last connection has closed. A process may have connected again before its old connection
     /// is seen to close.
-    fn forget_closed(&mut self, heard: &mut Vec<Heard>) {
+    fn forget_closed(&mut self, heard: &mut Vec<Incoming>) {
         let closed: Vec<u64> = self.connections.iter().filter(|at| !at.open).filter_map(|at| at.id).collect();
         self.connections.retain(|connection| connection.open);
         let gone = closed.into_iter().filter(|id| !self.connections.iter().any(|at| at.id == Some(*id)));
@@ -151,7 +151,7 @@ impl Connection {
         }
     }
 
-    fn receive(&mut self, key: &str, heard: &mut Vec<Heard>) {
+    fn receive(&mut self, key: &str, heard: &mut Vec<Incoming>) {
         while self.open {
             let start = self.read.len();
             self.read.resize(start + READ_BYTES, 0);
@@ -171,7 +171,7 @@ impl Connection {
         }
     }
 
-    fn parse(&mut self, key: &str, heard: &mut Vec<Heard>) {
+    fn parse(&mut self, key: &str, heard: &mut Vec<Incoming>) {
         loop {
             match frame::take(&mut self.read) {
                 Ok(None) => return,

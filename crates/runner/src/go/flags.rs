@@ -7,7 +7,7 @@ use muster_frameworks::runner_protocol::Program;
 
 /// Arguments of the program that matter here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct TestFlags {
     /// Number of times that each test runs in a process: `-count`, for each value of `-cpu`.
     pub(super) rounds: usize,
     /// True if no more tests may begin after a failure.
@@ -22,7 +22,7 @@ pub(super) struct Asked {
     pub(super) profile: Option<PathBuf>,
 }
 
-impl Asked {
+impl TestFlags {
     pub(super) fn of(program: &Program) -> Self {
         let mut asked = Self::default();
         let (mut count, mut cpus, mut verbose) = (1, 1, 0);
@@ -75,9 +75,9 @@ fn duration(text: &str) -> Option<Duration> {
 mod tests {
     use super::*;
 
-    fn asked(line: &str) -> Asked {
+    fn asked(line: &str) -> TestFlags {
         let argv = line.split(' ').map(str::to_owned).collect();
-        Asked::of(&Program { argv, ..Program::default() })
+        TestFlags::of(&Program { argv, ..Program::default() })
     }
 
     #[test]

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format, GoWrites};
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
-use super::asked::Asked;
 use super::coverage;
+use super::flags::TestFlags;
 use super::test::{Stage, Test};
 use crate::child::End;
 use crate::limits::{GO_LATE_MAX, NOBODYS_BYTES_MAX, SETTLE_MAX};
@@ -27,7 +27,7 @@ const SHUFFLED: &[u8] = b"-test.shuffle ";
 /// A process and its remaining tests.
 pub(super) struct BatchProcess<'a> {
     program: &'a Program,
-    asked: &'a Asked,
+    asked: &'a TestFlags,
     alone: bool,
     /// By name.
     tests: &'a mut BTreeMap<String, Test>,
@@ -57,7 +57,7 @@ pub(super) struct BatchProcess<'a> {
 impl<'a> BatchProcess<'a> {
     pub(super) fn new(
         program: &'a Program,
-        asked: &'a Asked,
+        asked: &'a TestFlags,
         alone: bool,
         tests: &'a mut BTreeMap<String, Test>,
     ) -> Self {
