@@ -308,7 +308,7 @@ fn revoked_token_ends_its_worker() {
     let worker =
         sandbox.start("w", &format!("worker --cluster {} --name w9 --data-dir w {}", cluster.all(), by_token("robot")));
     let is_connected = || {
-        let rows = sandbox.json(&format!("workers --cluster {} {}", cluster.all(), by_token("boss")));
+        let rows = sandbox.json(&format!("workers --output json --cluster {} {}", cluster.all(), by_token("boss")));
         rows.iter().any(|row| row["name"] == "w9" && row["away"] != true)
     };
     until(is_connected, || worker.stderr());
