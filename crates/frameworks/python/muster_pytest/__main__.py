@@ -42,33 +42,45 @@ def unfit():
     return ""
 
 
-def keep_bytecode(here):
-    """Where Python writes no bytecode (PYTHONDONTWRITEBYTECODE, as in many containers), each process would compile muster's
-    own files anew."""
+def compile_beside(here: str) -> int:
+    """Compiles muster's own files in a child, while this process imports pytest. Returns its id, or 0 without one.
+
+    It also writes bytecode where Python would not (PYTHONDONTWRITEBYTECODE, as in many containers)."""
     import importlib.util
 
     # Compiled last: it stands for all.
     last = "__init__.py"
-    if not sys.dont_write_bytecode or os.path.exists(importlib.util.cache_from_source(os.path.join(here, last))):
-        return
-    import py_compile
-
+    if os.path.exists(importlib.util.cache_from_source(os.path.join(here, last))):
+        return 0
     try:
-        for name in [name for name in os.listdir(here) if name.endswith(".py") and name != last] + [last]:
-            py_compile.compile(os.path.join(here, name))
+        # A thread that `sitecustomize` has started could hold a lock for ever in the child.
+        if len(os.listdir("/proc/self/task")) > 1:
+            return 0
+        child = os.fork()
     except OSError:
-        # Only time is lost.
-        pass
+        # Only time is lost, as with any failure of the child.
+        return 0
+    if child:
+        return child
+    try:
+        import py_compile
+
+        for name in [name for name in os.listdir(here) if name.endswith(".py") and name != last] + [last]:
+            py_compile.compile(os.path.join(here, name), doraise=True)
+    finally:
+        os._exit(0)
 
 
 def main():
     here = os.path.dirname(os.path.abspath(__file__))
     if sys.path and os.path.abspath(sys.path[0]) == here:
         del sys.path[0]
+    compiler = compile_beside(here)
     reason = unfit()
+    if compiler:
+        os.waitpid(compiler, 0)
     if reason:
         return refuse(reason)
-    keep_bytecode(here)
     import importlib.util
 
     start = os.path.join(here, "__init__.py")

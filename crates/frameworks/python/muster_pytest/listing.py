@@ -60,14 +60,16 @@ class Listing:
         self.tests[name] = test
 
     def rows(self):
-        known = scopes.Scopes()
+        known, places = scopes.Scopes(), {}
         ordered = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)])
         for name, test in self.tests.items():
             if isinstance(test, Stand):
                 row = {"item": name, "file": test.file, "line": test.line, "scope": "function", "class": "", "mark": ""}
                 row["skipped"] = test.skipped
             else:
-                path, line = self.places.of_item(test)
+                # Finding a place is slow, and all parameters of a function share it.
+                key = (id(test.parent), test.originalname) if type(test) is pytest.Function else name
+                path, line = places[key] = places.get(key) or self.places.of_item(test)
                 row = {"item": name, "file": path, "line": line, "scope": known.widest(test)}
                 row["class"], row["mark"], row["skipped"] = scopes.class_name(test), ordered.get(test) or scopes.group(test), ""
             yield row

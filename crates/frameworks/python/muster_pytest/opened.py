@@ -6,6 +6,7 @@ files that are read, logs, muster's own descriptors and pytest's.
 
 from __future__ import annotations
 
+import _io
 import gc
 import io
 import os
@@ -13,6 +14,7 @@ import socket
 import stat
 import sys
 from collections.abc import Iterator
+from itertools import compress, repeat
 
 SQLITE = b"SQLite format 3\0"
 # As the kernel writes it: of TCP the state, of a local socket a flag.
@@ -26,7 +28,9 @@ BUFFERED = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)
 def write_out() -> None:
     """Writes what is buffered for open files. A forked process would write it again, and one that ends without Python's own
     end would lose it."""
-    for each in gc.get_objects():
+    objects = gc.get_objects()
+    # These loops run in C, because a suite has hundreds of thousands of objects.
+    for each in compress(objects, map(issubclass, map(type, objects), repeat(_io._IOBase))):
         if issubclass(type(each), BUFFERED):
             try:
                 each.flush()

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from muster_pytest import again, anew, capture, child, elsewhere, environment, fixtures, forking, handover, journal
-from muster_pytest import measure, options, terminal, together, wire
+from muster_pytest import garbage, measure, options, terminal, together, wire
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.runner import Runner
 from muster_pytest.template import Template, gone
@@ -158,6 +158,8 @@ class Plugin:
             self.finished = True
             if self.whole:
                 self.template.end_whole(self.runner)
+        if not (self.whole or why):
+            garbage.spare_collections(ran_tests=self.runner is not None)
         return True
 
     def tell(self, session, failed, why):

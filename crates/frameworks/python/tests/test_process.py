@@ -256,6 +256,22 @@ def test_left_processes_and_threads_keep_no_runner(suite, keeper, env):
     keeper.run_all(env=env)
     ended, said = keeper.finish()
     assert ended == 0
-    # Where they ran in the process of the suite itself, its end names them.
-    named = ["process Process-1", "thread Thread-1 (sleep)"] if env else []
+    named = ["process Process-1", "thread Thread-1 (sleep)"] if env else ["process Process-1, thread Thread-1 (sleep)"]
     assert said.splitlines() == [f"muster: stopped what tests had left running: {what}" for what in named]
+
+
+@pytest.mark.skipif(pytest.version_tuple < (8, 4), reason="older versions do not collect at their end")
+def test_old_garbage_is_finalized_at_the_end(suite, keeper):
+    folder = suite(
+        test_a="""
+        import gc
+        class Loop:
+            def __del__(self): open("finalized", "w").close()
+        def test_0():
+            loop = Loop()
+            loop.itself = loop
+            gc.collect()
+        """
+    )
+    keeper.share(slots=1)
+    assert (folder / "finalized").exists()
