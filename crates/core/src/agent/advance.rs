@@ -45,7 +45,11 @@ impl Agent {
 
     /// Keeps every slot busy. Gives the keeper a little more work ahead if that work is short.
     fn start_held(&mut self, now_ms: u64) {
-        if !self.keeper_ready || self.phase != Phase::Working || self.liveness.fenced(now_ms) {
+        if self.book.held_count() == 0
+            || !self.keeper_ready
+            || self.phase != Phase::Working
+            || self.liveness.fenced(now_ms)
+        {
             return;
         }
         let slots = self.hello.slots;
@@ -113,8 +117,8 @@ impl Agent {
     /// Tells the coordinator which attempts have been running for a while. Shorter attempts are not worth a message.
     fn announce(&mut self, now_ms: u64) {
         let mut tokens = Vec::new();
-        for (token, given) in self.book.given_mut() {
-            if let Stage::Running { since_ms, announced } = &mut given.stage
+        for token in self.book.running().map(|(token, _)| token).collect::<Vec<_>>() {
+            if let Some(HeldLease { stage: Stage::Running { since_ms, announced }, .. }) = self.book.find(token)
                 && !*announced
                 && now_ms >= *since_ms + STARTED_DELAY_MS
             {
@@ -129,7 +133,7 @@ impl Agent {
 
     fn ask(&mut self, now_ms: u64, refresh: bool) {
         let leases = if self.phase == Phase::Working {
-            let ended = self.book.given().count() - self.book.occupied_count() + self.outbox.len();
+            let ended = self.book.given().len() - self.book.occupied_count() + self.outbox.len();
             let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
             let live = count(self.book.held_count()).saturating_add(self.book.occupied_slots());
             let expected_us = self.book.next_held().map(|lease| lease.expected_us).filter(|us| *us > 0);
@@ -154,7 +158,7 @@ impl Agent {
             Stage::Waiting | Stage::Ended => None,
         };
         let (mut busy, mut least_ms) = (0u32, u64::MAX);
-        for (slots, ms) in self.book.given().filter_map(|(_, given)| long(given)) {
+        for (slots, ms) in self.book.running().filter_map(|(_, given)| long(given)) {
             (busy, least_ms) = (busy.saturating_add(slots), least_ms.min(ms));
         }
         (busy >= self.hello.slots).then(|| least_ms.saturating_mul(1_000))
@@ -194,7 +198,7 @@ impl Agent {
             Stage::Running { since_ms, announced: false } => Some(since_ms + STARTED_DELAY_MS),
             _ => None,
         };
-        self.book.given().filter_map(|(_, given)| due(given.stage)).min()
+        self.book.running().filter_map(|(_, given)| due(given.stage)).min()
     }
 }
 

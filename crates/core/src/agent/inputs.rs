@@ -165,17 +165,12 @@ impl Agent {
     }
 
     pub(super) fn started(&mut self, now_ms: u64, token: u64) {
-        if let Some(given) = self.book.find(token).filter(|given| given.stage == Stage::Waiting) {
-            given.stage = Stage::Running { since_ms: now_ms, announced: false };
-        }
+        self.book.start(token, now_ms);
     }
 
     pub(super) fn exited(&mut self, token: u64, wall_us: u64) {
-        if let Some(given) = self.book.find(token).filter(|given| given.stage != Stage::Ended) {
-            given.stage = Stage::Ended;
-            if given.stopped_as.is_none() {
-                self.credits.observe(wall_us);
-            }
+        if self.book.end(token).is_some_and(|given| given.stopped_as.is_none()) {
+            self.credits.observe(wall_us);
         }
     }
 

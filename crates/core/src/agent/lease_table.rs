@@ -14,6 +14,7 @@ pub(super) struct HeldLease {
     pub(super) expected_us: u64,
     /// Slots that the lease takes.
     pub(super) slots: u32,
+    /// Changes only by [`LeaseTable::start`] and [`LeaseTable::end`].
     pub(super) stage: Stage,
     /// Outcome of the attempt if this worker stops it.
     pub(super) stopped_as: Option<Outcome>,
@@ -35,6 +36,13 @@ pub(super) enum Stage {
 pub(super) struct LeaseTable {
     held: VecDeque<Lease>,
     given: BTreeMap<u64, HeldLease>,
+    /// Tokens of the leases in `held`. This and the next fields spare each input a walk through thousands of leases.
+    held_tokens: BTreeSet<u64>,
+    /// Tokens of the given leases that are running.
+    running: BTreeSet<u64>,
+    /// Number and slots of the given leases that have not ended.
+    occupied_count: usize,
+    occupied_slots: u32,
     /// Tokens of leases that are reported but not yet acknowledged.
     reported: BTreeSet<u64>,
     /// Tokens of leases that were acknowledged lately.
@@ -49,7 +57,7 @@ impl LeaseTable {
         let known = self.given.contains_key(&token)
             || self.reported.contains(&token)
             || self.ended.contains(&token)
-            || self.held.iter().any(|held| held.token == token);
+            || !self.held_tokens.insert(token);
         if !known {
             self.held.push_back(lease);
         }
@@ -72,22 +80,27 @@ impl LeaseTable {
             stage: Stage::Waiting,
             stopped_as: None,
         };
+        self.held_tokens.remove(&lease.token);
         self.given.insert(lease.token, given);
+        self.occupied_count += 1;
+        self.occupied_slots += slots;
         Some(lease)
     }
 
     /// Removes a lease that was never given to the keeper.
     pub(super) fn take_back(&mut self, token: u64) -> Option<Lease> {
+        self.held_tokens.take(&token)?;
         let at = self.held.iter().position(|lease| lease.token == token)?;
         self.held.remove(at)
     }
 
     /// Removes all leases that were never given to the keeper.
     pub(super) fn take_back_all(&mut self) -> Vec<Lease> {
+        self.held_tokens.clear();
         self.held.drain(..).collect()
     }
 
-    pub(super) fn given(&self) -> impl Iterator<Item = (u64, &HeldLease)> {
+    pub(super) fn given(&self) -> impl ExactSizeIterator<Item = (u64, &HeldLease)> {
         self.given.iter().map(|(token, given)| (*token, given))
     }
 
@@ -99,8 +112,31 @@ impl LeaseTable {
         self.given.get_mut(&token)
     }
 
+    pub(super) fn running(&self) -> impl Iterator<Item = (u64, &HeldLease)> {
+        self.running.iter().map(|token| (*token, &self.given[token]))
+    }
+
+    /// Notes that the attempt of a waiting lease has started.
+    pub(super) fn start(&mut self, token: u64, now_ms: u64) {
+        if let Some(given) = self.given.get_mut(&token).filter(|given| given.stage == Stage::Waiting) {
+            given.stage = Stage::Running { since_ms: now_ms, announced: false };
+            self.running.insert(token);
+        }
+    }
+
+    /// Notes that an attempt has ended. Returns its lease, unless that was known.
+    pub(super) fn end(&mut self, token: u64) -> Option<&HeldLease> {
+        let given = self.given.get_mut(&token).filter(|given| given.stage != Stage::Ended)?;
+        given.stage = Stage::Ended;
+        self.running.remove(&token);
+        self.occupied_count -= 1;
+        self.occupied_slots -= given.slots;
+        Some(given)
+    }
+
     /// Notes that the report of an attempt is made.
     pub(super) fn reported(&mut self, token: u64) -> Option<HeldLease> {
+        self.end(token);
         let given = self.given.remove(&token)?;
         self.reported.insert(token);
         Some(given)
@@ -135,13 +171,12 @@ impl LeaseTable {
 
     /// Returns the number of given leases that still take a slot or wait for one.
     pub(super) fn occupied_count(&self) -> usize {
-        self.given.values().filter(|given| given.stage != Stage::Ended).count()
+        self.occupied_count
     }
 
     /// Returns the number of slots that these leases take or will take.
     pub(super) fn occupied_slots(&self) -> u32 {
-        let given = self.given.values().filter(|given| given.stage != Stage::Ended);
-        given.fold(0, |sum, given| sum.saturating_add(given.slots))
+        self.occupied_slots
     }
 
     /// Returns true if every lease has been reported.
