@@ -296,6 +296,8 @@ fn removed_node_loses_its_access() {
     let sandbox = sandbox();
     let cluster = Cluster::start(&sandbox);
     cluster.ask(&sandbox, 0, "admin remove-node n3", &by_token("boss")).exits(0);
+    let removed_first = format!("https://{},{}", cluster.addresses[2], cluster.all());
+    sandbox.run(&format!("workers --cluster {removed_first} {}", by_token("boss"))).exits(0);
     let refusal = || cluster.ask(&sandbox, 0, "runs", &tls("n3")).stderr;
     until(|| refusal().contains("node n3 is not a member"), refusal);
 }

@@ -42,7 +42,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// None yet.
+    /// Starts without a failure.
     pub fn new(policy: RetryPolicy) -> Self {
         Self { policy, retries: 0, pushed_back: Duration::ZERO, pushbacks: 0 }
     }

@@ -33,10 +33,23 @@ pub(crate) fn named(text: &[u8]) -> Option<(&[u8], &[u8])> {
     (follows && !in_quotes).then_some((name, command))
 }
 
-/// Returns true if the text after a tab is a comment, an option, a redirection or another part of the same command.
+/// Returns true if the text after a tab is no command of its own: it follows an operator, or it begins with a comment, an
+/// option or an operator, or it only redirects.
 fn continues(before: &[u8], after: &[u8]) -> bool {
-    matches!(before, [.., b'&' | b'|' | b';'])
-        || matches!(after, [b'#' | b'-' | b'&' | b'|' | b';' | b'<' | b'>', ..] | [b'0'..=b'9', b'<' | b'>', ..])
+    if matches!(before.rsplit(u8::is_ascii_whitespace).next(), Some(b"&&" | b"||" | b"|" | b"&" | [.., b';'])) {
+        return true;
+    }
+    let mut words = after.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+    while let Some(word) = words.next() {
+        if !matches!(word, [b'<' | b'>', ..] | [b'0'..=b'9', b'<' | b'>', ..]) {
+            return matches!(word, [b'#' | b'-' | b'&' | b'|' | b';', ..]);
+        }
+        if matches!(word, [.., b'<' | b'>']) {
+            // The file is the next word.
+            words.next();
+        }
+    }
+    true
 }
 
 /// Returns true if the text contains an unclosed quote.

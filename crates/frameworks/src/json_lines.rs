@@ -43,7 +43,10 @@ pub(crate) fn form_of(path: &Path, text: &[u8]) -> Option<Form> {
     let rest = rest.trim_ascii_start();
     // `[ -e file ]` is a command. `{"shell": ...` and a bracket at the end of a line are JSON.
     let ends_line = text.get(1) == Some(&b'\n');
-    let is_object = |text: &[u8]| text.starts_with(b"{") && text[1..].trim_ascii_start().starts_with(b"\"");
+    let is_object = |text: &[u8]| {
+        let mut parts = text.splitn(3, |byte| *byte == b'"').map(<[u8]>::trim_ascii);
+        parts.next() == Some(b"{") && parts.nth(1).is_some_and(|rest| rest.starts_with(b":"))
+    };
     let is_list = || str::from_utf8(text).is_ok_and(|text| Values::of(text).next().is_some_and(|value| value.is_ok()));
     (ends_line || is_object(text) || (*open == b'[' && (is_object(rest) || text.starts_with(b"[\"") || is_list())))
         .then_some(Form::Whole)

@@ -295,3 +295,10 @@ fn almost_json_is_not_run() {
         }
     }
 }
+
+#[test]
+fn odd_names_and_groups_still_work() {
+    let text = "# jobs\n{ \"true\"; }\ntakes T&\ttrue\nquiet\t</dev/null cat";
+    let tasks = from_cmds_file(&Scratch::new().file("jobs.txt", text), true).expect("listed");
+    assert_eq!(names(&tasks), ["{ \"true\"; }", "takes T&", "quiet"]);
+}

@@ -107,7 +107,13 @@ impl Tls {
         let before = now.loaded.holder.as_ref().map(|holder| holder.role);
         match Loaded::read(&self.files) {
             Ok(loaded) if loaded.holder.as_ref().map(|holder| holder.role) == before => {
-                tracing::warn!(until = loaded.until, "certificates have changed: the new ones are used from now on");
+                // Files that were written a moment ago are read again, although they are the same.
+                if loaded.until != now.loaded.until {
+                    tracing::warn!(
+                        until = loaded.until,
+                        "certificates have changed: the new ones are used from now on"
+                    );
+                }
                 *now = Now { loaded: Arc::new(loaded), complaint: None };
             }
             refused => {

@@ -1,4 +1,4 @@
-//! The main loop of the runner: requests tests, executes them and reports their results.
+//! The runner's state, and its reports of tests to the keeper.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

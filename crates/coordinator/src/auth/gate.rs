@@ -30,7 +30,8 @@ fn check<B>(shared: &Shared, request: &mut http::Request<B>, needed: Role) -> Re
         // The certificate of a removed node stays valid, and would let it act for any client or worker.
         let members = shared.consensus.members();
         if !members.is_empty() && members.iter().all(|member| member.node.name != node.name) {
-            return Err(Status::permission_denied(format!("node {} is not a member of this cluster", node.name)));
+            // A client whose call that node forwards must try the next coordinator.
+            return Err(Status::unavailable(format!("node {} is not a member of this cluster", node.name)));
         }
     }
     guard.admit(request, needed, &|sha256| shared.token(sha256))

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::{FutureExt, StreamExt};
 use muster_proto::APPLIED;
 use muster_proto::limits::MESSAGE_BYTES_MAX;
 use tokio::time::Instant;

@@ -1,7 +1,7 @@
 //! `[[override]]`: settings for some tests that replace those of the run. `docs/muster-toml.md` is the reference.
 //!
 //! Later entries win, key by key. Settings and needs that a command list gives to a task itself are kept. A new key
-//! needs four things: its name in [`KEYS`], a field of [`Override`], a line in [`read_entry`], and one in
+//! needs its name in [`KEYS`], a field of [`Override`], and a line each in [`read_entry`], [`Override::over`] and
 //! [`Override::onto`].
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -14,7 +14,9 @@ use crate::limits::{JUNIT_BYTES_MAX, JUNIT_NODES_MAX};
 
 /// Beginnings of the ids of entries that name no test.
 const UNNAMED: &str = "testcase without a name";
-const OF_SUITE: &str = "testsuite in line";
+const OF_SUITE: &str = "the testsuite itself";
+/// Message of a failure whose own message cannot be read.
+const BROKEN: &str = "failed; its entry in the JUnit file is not valid XML";
 
 /// Reason why a file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -72,12 +74,12 @@ fn cases_of(text: &str) -> Result<Vec<CaseEnd>, JunitError> {
         error => JunitError::Malformed(error),
     })?;
     let root = document.root_element();
-    if !matches!(root.tag_name().name(), "testsuites" | "testsuite") {
+    if !is_suite(root) {
         return Err(JunitError::NotJunit { root: root.tag_name().name().chars().take(100).collect() });
     }
     // A failure in the setup or teardown of a suite is outside of all cases.
     let has_failed = |suite: &Node<'_, '_>| suite.children().any(|child| is(child, "failure") || is(child, "error"));
-    let is_case = |node: &Node<'_, '_>| is(*node, "testcase") || (is(*node, "testsuite") && has_failed(node));
+    let is_case = |node: &Node<'_, '_>| is(*node, "testcase") || (is_suite(*node) && has_failed(node));
     let cases = || root.descendants().filter(is_case);
     let comma = Comma::of(cases().filter_map(|node| node.attribute("time")));
     let (mut line, mut counted) = (1, 0);
@@ -103,28 +105,43 @@ fn without_doctype(text: &str) -> Cow<'_, str> {
 fn repaired(text: &str) -> Option<Vec<CaseEnd>> {
     const BEGIN: &str = "<testcase";
     const END: &str = "</testcase>";
-    let has_child =
-        |text: &str| ["<failure", "<error", "<skipped", "<propert", "<system-"].iter().any(|tag| text.contains(tag));
+    // Output of the suite may contain such words, too.
+    let has_failure =
+        |text: &str| text.split("<system-").take(1).any(|text| text.contains("<failure") || text.contains("<error"));
     let (before, rest) = text.split_once(BEGIN)?;
     // Without a test suite, this is XML of another kind.
     before.contains("<testsuite").then_some(())?;
+    let mut suite_failed = has_failure(before);
     let read = |entry: &str| {
-        let own_tag_end = || entry.find("/>").filter(|at| !has_child(&entry[..*at])).map(|at| at + "/>".len());
+        let own_tag_end =
+            || entry.find("/>").filter(|at| first_child(&entry[..*at]).is_none()).map(|at| at + "/>".len());
         let Some(end) = entry.rfind(END).map(|at| at + END.len()).or_else(own_tag_end) else {
             // The entry was cut off, perhaps just before its failure.
             return Some(by_name(entry)).filter(|case| case.outcome == CaseOutcome::Failed);
         };
+        suite_failed |= has_failure(&entry[end..]);
         let entry = &entry[..end];
         let alone = cases_of(&format!("<testsuite>{BEGIN}{entry}</testsuite>"));
         Some(alone.ok().and_then(|mut cases| cases.pop()).unwrap_or_else(|| by_name(entry)))
     };
-    Some(rest.split(BEGIN).filter_map(read).collect())
+    let mut cases: Vec<_> = rest.split(BEGIN).filter_map(read).collect();
+    cases.extend(
+        suite_failed
+            .then(|| CaseEnd { message: BROKEN.into(), ..CaseEnd::new(OF_SUITE.to_owned(), CaseOutcome::Failed) }),
+    );
+    Some(cases)
+}
+
+/// Returns the position of the first element inside a broken entry.
+fn first_child(entry: &str) -> Option<usize> {
+    ["<failure", "<error", "<skipped", "<propert", "<system-"].iter().filter_map(|tag| entry.find(tag)).min()
 }
 
 /// Reads a broken entry by the names of its attributes, without parsing it as XML.
 fn by_name(entry: &str) -> CaseEnd {
+    let own_tag = &entry[..first_child(entry).unwrap_or(entry.len())];
     let value = |name: &str| {
-        let (_, rest) = entry.split_once(&format!(" {name}="))?;
+        let (_, rest) = own_tag.split_once(&format!(" {name}="))?;
         let quote = rest.chars().next()?;
         rest[quote.len_utf8()..].split(quote).next()
     };
@@ -136,7 +153,7 @@ fn by_name(entry: &str) -> CaseEnd {
     let outcome = outcome(|name| entry.contains(&format!("<{name}")), value("status"));
     let mut end = CaseEnd::new(id, outcome);
     if outcome == CaseOutcome::Failed {
-        end.message = "failed; its entry in the JUnit file is not valid XML".into();
+        end.message = BROKEN.into();
         end.output = entry.as_bytes().to_vec();
     }
     end
@@ -157,6 +174,10 @@ fn is(node: Node<'_, '_>, name: &str) -> bool {
     node.is_element() && node.tag_name().name() == name
 }
 
+fn is_suite(node: Node<'_, '_>) -> bool {
+    is(node, "testsuite") || is(node, "testsuites")
+}
+
 /// Returns the outcome of a case, from its elements and from the status that GoogleTest and CTest write.
 fn outcome(has_element: impl Fn(&str) -> bool, status: Option<&str>) -> CaseOutcome {
     let status_is =
@@ -173,7 +194,7 @@ fn outcome(has_element: impl Fn(&str) -> bool, status: Option<&str>) -> CaseOutc
 fn case(node: Node<'_, '_>, line: usize, comma: Comma) -> CaseEnd {
     let [class, name] = ["classname", "name"].map(|name| node.attribute(name).unwrap_or_default());
     let id = match (class, name) {
-        _ if is(node, "testsuite") => format!("{OF_SUITE} {line}"),
+        _ if is_suite(node) => format!("{OF_SUITE} in line {line}"),
         ("", "") => format!("{UNNAMED} in line {line}"),
         ("", name) | (name, "") => id(name.as_bytes()),
         (class, name) => id(format!("{class}::{name}").as_bytes()),
@@ -406,6 +427,8 @@ E</failure><system-out><![CDATA[printed ]]><![CDATA[]] &gt;]]></system-out>
         for (inside, expected) in [
             ("<testcase name='a'><properties><property name='k'/></properties><failure>cut", &[Failed][..]),
             ("<testcase name='a'><properties><property name='k'/>", &[]),
+            ("<testcase name='a'/><error message='x & y'/>", &[Passed, Failed]),
+            ("<testcase name='a'><system-out>& status='error'</system-out></testcase>", &[Passed]),
             ("<testcase name='a' status='FAILED'/></testsuite>", &[Failed]),
             ("<testcase name='a'/><error message='teardown'/></testsuite>", &[Failed, Passed]),
             ("<testcase name='a'><skipped message='a & b'/></testcase></testsuite>", &[Skipped]),

@@ -19,6 +19,9 @@ pub(super) fn shrink(dir: &Path, bytes_max: u64) -> io::Result<()> {
             kept += bytes;
             continue;
         }
+        if bytes > bytes_max {
+            tracing::warn!(bytes, "a git repository is larger than --cache-bytes: the next run fetches it again");
+        }
         // The rest of an interrupted removal must not be taken for a repository.
         let removed = path.with_extension("removed");
         fs::rename(&path, &removed)?;

@@ -96,7 +96,7 @@ fn point(ok: bool, rest: &[u8]) -> Point<'_> {
     if number.is_some() {
         rest = rest[digits..].trim_ascii_start();
     }
-    let (description, directive) = split_directive(rest);
+    let (description, directive) = split_directive(rest, ok);
     let description = description.trim_ascii_end();
     let description = match description.strip_prefix(b"-") {
         Some(text) if text.first().is_none_or(u8::is_ascii_whitespace) => text.trim_ascii_start(),
@@ -111,13 +111,13 @@ fn point(ok: bool, rest: &[u8]) -> Point<'_> {
 }
 
 /// Splits at the first `#` that is not escaped and begins a directive. Any other `#` belongs to the description.
-fn split_directive(text: &[u8]) -> (&[u8], Option<Directive<'_>>) {
+fn split_directive(text: &[u8], ok: bool) -> (&[u8], Option<Directive<'_>>) {
     let mut escaped = false;
     for (at, byte) in text.iter().enumerate() {
         let free = !escaped && (at == 0 || text[at - 1].is_ascii_whitespace());
         if *byte == b'#'
             && free
-            && let Some(directive) = directive(text[at + 1..].trim_ascii())
+            && let Some(directive) = directive(text[at + 1..].trim_ascii(), ok)
         {
             return (&text[..at], Some(directive));
         }
@@ -126,13 +126,13 @@ fn split_directive(text: &[u8]) -> (&[u8], Option<Directive<'_>>) {
     (text, None)
 }
 
-fn directive(text: &[u8]) -> Option<Directive<'_>> {
+fn directive(text: &[u8], ok: bool) -> Option<Directive<'_>> {
     let after = |word| {
         let rest = keyword(text, word)?;
         let ends = rest.first().is_none_or(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
         ends.then(|| rest.strip_prefix(b":").unwrap_or(rest).trim_ascii())
     };
-    if let Some(why) = after(&b"skip"[..]).or_else(|| after(b"skipped")) {
+    if let Some(why) = after(&b"skip"[..]).or_else(|| after(b"skipped").filter(|_| ok)) {
         return Some(Directive::Skip(why));
     }
     if let Some(why) = after(b"todo") {

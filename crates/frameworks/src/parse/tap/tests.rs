@@ -192,5 +192,6 @@ fn silence_ends_only_passed_points() {
 
 #[test]
 fn older_spellings_are_read() {
+    assert_eq!(ended(&read("1..1\nnot ok 1 # skipped rows\n"))[0].outcome, CaseOutcome::Failed);
     assert_eq!(read("1..2\rok 1 # Skipped: no db\rnot ok 2\r"), read("1..2\nok 1 # SKIP no db\nnot ok 2\n"));
 }
