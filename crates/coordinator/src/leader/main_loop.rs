@@ -18,7 +18,7 @@ use super::{MainLoop, Sender};
 use crate::api::refusal::{End, Failure};
 use crate::consensus::{Leadership, ProposeError};
 use crate::limits::{ARCHIVE_SHUTDOWN_MS_MAX, INBOX_BATCH_EVENTS_MAX, SHUTDOWN_MS_MAX};
-use crate::net::retryable;
+use crate::net::{forward, retryable};
 
 impl MainLoop {
     /// Runs until the coordinator ends, and tells all waiting callers the reason.
@@ -110,6 +110,9 @@ impl MainLoop {
         self.shared.counters.led(&new);
         if let Some(leader) = new.leader.as_ref().filter(|leader| leader.name != self.shared.node) {
             self.last_leader = Some(leader.name.clone());
+        }
+        if before.leader.is_some() && new.leader.is_none() {
+            forward::connect_ahead(&self.shared);
         }
         // Followers also learn about other leaders. Only this node's own term and role matter here.
         if (new.term, new.is_leader) == (before.term, before.is_leader) {

@@ -79,6 +79,22 @@ pub(crate) async fn answerer(shared: &Shared, was_forwarded: bool) -> Result<Ans
     Err(retryable(Status::unavailable(text)))
 }
 
+/// Connects to the other nodes during an election, so that the first request to the winner need not wait for that.
+pub(crate) fn connect_ahead(shared: &Shared) {
+    for member in
+        shared.consensus.members().into_iter().filter(|member| member.voter && member.node.name != shared.node)
+    {
+        // Any failure here is repeated and reported when a request is forwarded.
+        let Ok(mut channel) = shared.pool.channel(shared.config.channels.as_ref(), &member.node.address) else {
+            continue;
+        };
+        tokio::spawn(tokio::time::timeout(Duration::from_millis(FORWARD_WAIT_MS_MAX), async move {
+            std::future::poll_fn(|context| channel.poll_ready(context)).await?;
+            channel.call(http::Request::get("/livez").body(Body::empty()).expect("the path is valid")).await
+        }));
+    }
+}
+
 /// Forwards a request unchanged. The future is boxed, so that requests answered on this node need no memory for it.
 pub(crate) fn pass_on(
     there: There,
