@@ -166,7 +166,8 @@ fn spawn_failure(exited: &KeeperExited) -> String {
     let name = printable(&exited.spawn_path);
     let error = io::Error::from_raw_os_error(exited.spawn_errno);
     if fault_of_environment(exited) {
-        return format!("cannot start {name} on this worker: {error}");
+        // The path may be the working directory or the output file, not the program.
+        return format!("cannot use {name} on this worker: {error}");
     }
     let is_there = name.contains('/') && Path::new(OsStr::from_bytes(&exited.spawn_path)).exists();
     match exited.spawn_errno {
