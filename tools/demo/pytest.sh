@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds muster, fetches a real suite (more-itertools, 765 tests) with pytest from PyPI, and runs it.
 # Arguments are given to `muster run`. Needs Rust, a C compiler, and Python 3.9 or newer with venv; everything is made
-# below target/. MUSTER_DEMO_PROFILE=dev takes the build that the tests have made.
+# below target/. MUSTER_DEMO_BINARY names a muster that is built already.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=${CARGO_TARGET_DIR:-$PWD/target}
@@ -9,8 +9,7 @@ demo=$target/demo/pytest
 suite=more-itertools==11.2.1
 python=$demo/venv/bin/python
 
-profile=${MUSTER_DEMO_PROFILE:-release}
-cargo build --profile "$profile" --locked --bin muster
+[ -n "${MUSTER_DEMO_BINARY:-}" ] || cargo build --release --locked --bin muster
 mkdir -p "$demo"
 if [ ! -x "$python" ]; then
     # Debian keeps venv in a package of its own.
@@ -29,4 +28,4 @@ if [ ! -d "$demo/$suite" ]; then
     mv "$demo"/fetched/*/ "$demo/$suite"
 fi
 cd "$demo/$suite"
-exec "$target/${profile/#dev/debug}/muster" run tests --python "$python" --data-dir "$demo/data" "$@"
+exec "${MUSTER_DEMO_BINARY:-$target/release/muster}" run tests --python "$python" --data-dir "$demo/data" "$@"

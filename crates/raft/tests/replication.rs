@@ -1,9 +1,9 @@
 //! Several nodes as one cluster: forming it, losing its leader, catching up, and all cases that must not become a
 //! cluster.
 
-#[path = "cluster/cut_logs.rs"]
+#[path = "replication/cut_logs.rs"]
 mod cut_logs;
-#[path = "cluster/late_votes.rs"]
+#[path = "replication/late_votes.rs"]
 mod late_votes;
 #[path = "common/net.rs"]
 mod net;
