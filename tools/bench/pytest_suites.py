@@ -46,8 +46,15 @@ class Figures:
     cpu_s: dict[str, float]
     differs: dict[str, dict[str, tuple[str, str]]]
 
+    def ran_suite(self, contender: str) -> bool:
+        """False if most tests have no result, as when the workers of pytest-xdist collect different tests."""
+        missing = sum(result == results.MISSING for _, result in self.differs.get(contender, {}).values())
+        return missing * 2 < self.tests
+
     def over_xdist(self, contender: str) -> float:
-        return self.wall_s[contender] / min(self.wall_s[mode] for mode in XDIST)
+        """Compares with the faster mode that ran the suite, or with plain pytest if neither did."""
+        usable = [self.wall_s[mode] for mode in XDIST if self.ran_suite(mode)]
+        return self.wall_s[contender] / min(usable, default=self.wall_s[PLAIN])
 
     def row(self) -> str:
         collecting = self.wall_s[COLLECTING]
