@@ -29,8 +29,9 @@ pub const LOG_CACHE_BYTES_MAX: usize = 16 << 20;
 pub const LOG_CACHE_ENTRIES_MAX: usize = 64 << 10;
 /// Buffer for reading a log file at start.
 pub const LOG_READ_BUFFER_BYTES: usize = 1 << 20;
-/// Time in which the log's writer takes waiting writes into one fsync, in microseconds. With 0 it would take none.
-pub const LOG_GATHER_US: u64 = 8;
+/// Time in which the log's writer takes waiting writes into one fsync, in nanoseconds. With 0 it would take none.
+/// A longer wait puts the writer to sleep before each fsync, which slows down single writes.
+pub const LOG_GATHER_NS: u64 = 1_500;
 /// Bytes handed to the log's writer and not yet written.
 pub const LOG_FLUSH_QUEUE_BYTES_MAX: usize = 32 << 20;
 /// Bytes of entries that are read back at once for a peer.

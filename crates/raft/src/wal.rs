@@ -1,7 +1,7 @@
 //! The durable log behind a trait: entries, the vote, and how far entries are committed and purged.
 //!
 //! [`RaftLogWal`] is the real implementation, based on the `raft-log` crate. Its writer thread does one write and one
-//! fsync for everything that arrived meanwhile, and calls the [`Completion`]s in order. Only `log_store` calls it;
+//! fsync for several writes that are waiting, and calls the [`Completion`]s in order. Only `log_store` calls it;
 //! tests use other logs in its place. Calls change memory at once and return. Nothing is durable before the completion
 //! reports it.
 
@@ -124,7 +124,7 @@ fn config(dir: &str) -> raft_log::Config {
     wal.read_buffer_size = Some(limits::LOG_READ_BUFFER_BYTES);
     wal.chunk_max_records = Some(limits::LOG_FILE_RECORDS_MAX);
     wal.chunk_max_size = Some(limits::LOG_FILE_BYTES_MAX);
-    wal.flush_batch_wait = Some(Duration::from_micros(limits::LOG_GATHER_US));
+    wal.flush_batch_wait = Some(Duration::from_nanos(limits::LOG_GATHER_NS));
     wal.flush_queue_max_bytes = Some(limits::LOG_FLUSH_QUEUE_BYTES_MAX);
     raft_log::Config {
         wal,
