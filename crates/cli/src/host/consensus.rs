@@ -29,7 +29,8 @@ impl Consensus {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (until_dropped, dropped) = oneshot::channel::<Infallible>();
-        std::thread::Builder::new().name("consensus".into()).spawn(move || {
+        let thread = std::thread::Builder::new().name("consensus".into());
+        crate::spawning::spawn_with_runtime(thread, runtime, move |runtime| {
             // This channel never carries a value. It only signals that the other end was dropped.
             let _ = runtime.block_on(dropped);
             runtime.shutdown_timeout(THREADS_END_MAX);

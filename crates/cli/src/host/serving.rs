@@ -35,7 +35,8 @@ pub(crate) fn begin(coordinator: &Coordinator, accepted: ReceiverStream<io::Resu
         let serving = coordinator.serve_port(ReceiverStream::new(connections));
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (end, ended) = oneshot::channel();
-        std::thread::Builder::new().name(format!("serving-{number}")).spawn(move || {
+        let thread = std::thread::Builder::new().name(format!("serving-{number}"));
+        crate::spawning::spawn_with_runtime(thread, runtime, move |runtime| {
             let served = runtime.block_on(serving);
             runtime.shutdown_timeout(THREADS_END_MAX);
             // If the receiver was dropped, the code that waited for the result has ended too.
