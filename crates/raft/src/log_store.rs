@@ -160,9 +160,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         fail::fail_point!("raft-before-append");
         let flushed = Flushed { callback: Some(callback), failure: self.failure.clone() };
+        let began = std::time::Instant::now();
         let done = Completion::new(move |result| {
             let flushed = flushed;
             fail::fail_point!("raft-after-fsync");
+            crate::fsync_times::record(began.elapsed());
             flushed.report(result);
         });
         let appended = self.wal.append(entries.into_iter().collect(), done);

@@ -2,10 +2,8 @@
 
 use muster_client::ClientError;
 use muster_proto::v1::cluster_change::Kind;
-use muster_proto::v1::{
-    AddNode, ChecksumReply, ClusterChange, NodeRow, NodesReply, RemoveNode, TakeSnapshot, TransferLeader,
-};
-use serde::Serialize;
+use muster_proto::v1::{AddNode, ChecksumReply, ClusterChange, NodesReply, RemoveNode, TakeSnapshot, TransferLeader};
+use muster_report::node_json::{MemberView, NodeJson};
 
 use super::Context;
 use crate::args::cluster::{AdminArgs, AdminCommand, NodesArgs};
@@ -18,38 +16,12 @@ use crate::report::json::ReadJson;
 use crate::report::sanitise;
 use crate::report::table::{Align, Table};
 
-/// One coordinator, as `--output json` shows it.
-#[derive(Serialize)]
-struct NodeJson<'a> {
-    id: &'a str,
-    url: String,
-    incarnation: &'a str,
-    role: &'a str,
-    reachable: bool,
-    term: Option<u64>,
-    applied: Option<u64>,
-    last_log: Option<u64>,
-    snapshot: Option<u64>,
-    heard_ms: Option<u64>,
-    /// Checksum of the state after the entry `checksum_applied`, if requested.
-    checksum: Option<&'a str>,
-    checksum_applied: Option<u64>,
-    problem: Option<String>,
-}
-
-/// A member as the cluster knows it, and the member's own answer.
-struct MemberView {
-    row: NodeRow,
-    said: Result<NodesReply, ClientError>,
-    checksum: Option<ChecksumReply>,
-}
-
 pub(crate) async fn nodes(context: &Context, args: &NodesArgs) -> CommandResult {
     let endpoints = endpoints(context)?;
     let asked = first_member(&endpoints).await.map_err(|error| client_failure(&error))?;
     if asked.nodes.is_empty() {
         match context.json() {
-            true => out::put_json("node", waiting(&asked))?,
+            true => out::put_json("node", NodeJson::waiting(&asked))?,
             false => out::put(&format!("node {} belongs to no cluster yet: {}\n", asked.node, asked.waiting))?,
         }
         return Ok(OK);
@@ -69,13 +41,16 @@ pub(crate) async fn nodes(context: &Context, args: &NodesArgs) -> CommandResult 
                 Err(error) => said = Err(error),
             }
         }
-        MemberView { row, said, checksum }
+        MemberView { row, said: said.map_err(|error| error.to_string()), checksum }
     });
     let seen: Vec<MemberView> = futures::future::join_all(seen).await;
     let stale_as_of = args.freshness.stale.then_some(best.applied_index);
     if context.json() {
         for one in &seen {
-            out::put_json("node", ReadJson { body: json(one, &best.leader, endpoints.scheme()), stale_as_of })?;
+            out::put_json(
+                "node",
+                ReadJson { body: NodeJson::new(one, &best.leader, endpoints.scheme()), stale_as_of },
+            )?;
         }
         return Ok(OK);
     }
@@ -108,53 +83,6 @@ async fn checksum_of(endpoints: &Endpoints, address: &str) -> Result<ChecksumRep
     endpoints.connect_to(address).await?.checksum().await
 }
 
-fn role<'a>(seen: &MemberView, leader: &str) -> &'a str {
-    match (&seen.said, seen.row.voter) {
-        (Ok(_), _) if seen.row.name == leader => "leader",
-        (Err(_), true) => "voter",
-        (Ok(_), true) => "follower",
-        (_, false) => "learner",
-    }
-}
-
-fn json<'a>(seen: &'a MemberView, leader: &str, scheme: &str) -> NodeJson<'a> {
-    let said = seen.said.as_ref().ok();
-    NodeJson {
-        id: &seen.row.name,
-        url: format!("{scheme}://{}", seen.row.address),
-        incarnation: &seen.row.incarnation,
-        role: role(seen, leader),
-        reachable: said.is_some(),
-        term: said.map(|said| said.term),
-        applied: said.map(|said| said.applied_index),
-        last_log: said.map(|said| said.last_log_index),
-        snapshot: said.map(|said| said.snapshot_index),
-        heard_ms: Some(seen.row.heard_ms).filter(|ms| seen.row.known && *ms < u64::MAX),
-        checksum: seen.checksum.as_ref().map(|made| made.checksum.as_str()),
-        checksum_applied: seen.checksum.as_ref().map(|made| made.applied_index),
-        problem: seen.said.as_ref().err().map(ToString::to_string),
-    }
-}
-
-/// Returns the row for a node that does not belong to a cluster yet.
-fn waiting(said: &NodesReply) -> NodeJson<'_> {
-    NodeJson {
-        id: &said.node,
-        url: String::new(),
-        incarnation: "",
-        role: "waiting",
-        reachable: true,
-        term: Some(said.term),
-        applied: Some(said.applied_index),
-        last_log: Some(said.last_log_index),
-        snapshot: Some(said.snapshot_index),
-        heard_ms: None,
-        checksum: None,
-        checksum_applied: None,
-        problem: Some(said.waiting.clone()),
-    }
-}
-
 fn table(seen: &[MemberView], best: &NodesReply) -> Table<7> {
     let mut table = Table::new([
         ("NODE", Align::Left),
@@ -180,7 +108,7 @@ fn table(seen: &[MemberView], best: &NodesReply) -> Table<7> {
         table.push([
             sanitise::line(&one.row.name).into_owned(),
             sanitise::line(&one.row.address).into_owned(),
-            role(one, &best.leader).to_owned(),
+            one.role(&best.leader).to_owned(),
             number(said.map(|said| said.term)),
             number(said.map(|said| said.applied_index)),
             number(said.map(|said| last.saturating_sub(said.applied_index))),

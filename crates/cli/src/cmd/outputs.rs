@@ -9,7 +9,7 @@ use super::programs::Invocation;
 use crate::exit_code::Failure;
 use crate::host::Reader;
 use crate::limits::FAILURE_OUTPUT_BYTES_MAX;
-use crate::report::failure;
+use crate::report::attempt;
 
 /// Property in which a runner reports code coverage.
 const COVERAGE: &str = "coverage";
@@ -49,7 +49,7 @@ pub(super) fn coverage(row: &TaskRow) -> Option<String> {
 
 /// Returns the output size, in bytes, of a test that did not fail.
 pub(super) fn bytes_of_passed(row: &TaskRow) -> u64 {
-    let last = row.attempts.last().filter(|_| !failure::is_shown(row.result()));
+    let last = row.attempts.last().filter(|_| !attempt::is_shown(row.result()));
     last.and_then(|last| last.report.as_ref()).map_or(0, |report| report.output_bytes)
 }
 
@@ -65,10 +65,10 @@ pub(super) fn wanted_of_passed(run_id: &str, row: &TaskRow, bytes_max: u64) -> O
 /// Returns the request for the complete output of a failure. Returns `None` if the row holds all of it, or if it is too
 /// large.
 pub(super) fn wanted(run_id: &str, row: &TaskRow) -> Option<OutputRequest> {
-    if !failure::is_shown(row.result()) {
+    if !attempt::is_shown(row.result()) {
         return None;
     }
-    let (last, _) = failure::bad_attempts(row)?;
+    let (last, _) = attempt::bad_attempts(row)?;
     let report = last.report.as_ref()?;
     let kept = (report.output_head.len() + report.output_tail.len()) as u64;
     let is_cut = report.output_bytes > kept && report.output_bytes <= FAILURE_OUTPUT_BYTES_MAX && !report.output_lost;

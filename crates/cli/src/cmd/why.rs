@@ -1,21 +1,12 @@
 //! `muster why [RUN] TASK`.
 
-use serde::Serialize;
-
 use super::{Context, resolve};
 use crate::args::WhyArgs;
 use crate::exit_code::{CommandResult, OK};
 use crate::host::Reader;
 use crate::out;
-use crate::report::json::TaskJson;
+use crate::report::json::{TaskJson, WhyJson};
 use crate::report::sanitise;
-
-#[derive(Serialize)]
-struct WhyJson<'a> {
-    lines: &'a [String],
-    #[serde(flatten)]
-    task: TaskJson<'a>,
-}
 
 pub(crate) async fn why(context: &Context, args: &WhyArgs) -> CommandResult {
     let (run, task) = args.run_and_task();

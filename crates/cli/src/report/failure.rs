@@ -8,18 +8,6 @@ use super::{attempt, duration};
 use crate::limits::NAME_COLUMNS_MAX;
 use crate::style::Style;
 
-/// Returns true if a result is shown individually. Skipped and cancelled tasks are only counted: there may be thousands
-/// of them, and `muster tasks` lists them.
-pub(crate) fn is_shown(result: TaskResult) -> bool {
-    result.is_failure() || matches!(result, TaskResult::Flaky | TaskResult::Infra)
-}
-
-/// Returns the last unsuccessful attempt and the earlier unsuccessful ones.
-pub(crate) fn bad_attempts(row: &TaskRow) -> Option<(&Attempt, Vec<&Attempt>)> {
-    let mut bad: Vec<&Attempt> = row.attempts.iter().filter(|attempt| attempt::is_bad(attempt)).collect();
-    bad.pop().map(|last| (last, bad))
-}
-
 /// Returns the description of a task as several lines with line ends. `output` is the complete output of the shown
 /// attempt, if it is known.
 pub(crate) fn block(row: &TaskRow, output: Option<&[u8]>, hints: &Hints, style: Style) -> String {
@@ -27,7 +15,7 @@ pub(crate) fn block(row: &TaskRow, output: Option<&[u8]>, hints: &Hints, style: 
     if !row.reason.is_empty() {
         text.push_str(&format!("        {}\n", sanitise::line(&row.reason)));
     }
-    let Some((last, earlier)) = bad_attempts(row) else { return text };
+    let Some((last, earlier)) = attempt::bad_attempts(row) else { return text };
     for earlier in earlier {
         text.push_str(&format!("        {}\n", attempt::summary(earlier)));
     }

@@ -12,7 +12,7 @@ use super::live::{self, Live, View};
 use super::plain::Pace;
 use super::sanitise::Colours;
 use super::tally::Tally;
-use super::{Event, Report, duration, failure, ledger, sanitise};
+use super::{Event, Report, attempt, duration, failure, ledger, sanitise};
 use crate::limits::{COLUMNS_DEFAULT, NAME_COLUMNS_MAX, SLOWEST_MAX};
 use crate::style::Screen;
 
@@ -86,7 +86,7 @@ impl Human {
     fn row(&mut self, row: &TaskRow, output: Option<&[u8]>) -> io::Result<()> {
         self.remember_if_slow(row);
         self.tally.count(row);
-        if failure::is_shown(row.result()) {
+        if attempt::is_shown(row.result()) {
             let block = failure::block(row, output, &self.hints, self.screen.style);
             return self.put(&block);
         }

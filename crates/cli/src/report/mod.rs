@@ -1,24 +1,18 @@
 //! Turns a run's events into reports: lines for people, NDJSON, JUnit. Reports receive the events in order, and never
 //! ask the coordinator anything. No report can stop the run: one that can no longer be written is dropped.
 
-pub(crate) mod attempt;
-pub(crate) mod duration;
 pub(crate) mod events;
 pub(crate) mod failure;
 pub(crate) mod hints;
 pub(crate) mod human;
-pub(crate) mod json;
-pub(crate) mod json_words;
 pub(crate) mod junit;
 pub(crate) mod ledger;
 pub(crate) mod live;
 pub(crate) mod ndjson;
 pub(crate) mod plain;
-pub(crate) mod sanitise;
-pub(crate) mod status_json;
 pub(crate) mod table;
 pub(crate) mod tally;
 pub(crate) mod text;
-pub(crate) mod timing_json;
 
 pub(crate) use events::{Event, Report, Reports};
+pub(crate) use muster_report::{attempt, duration, json, json_words, sanitise, status_json};

@@ -99,7 +99,7 @@ fn understood(change: Change) -> Result<ClusterChange, Status> {
     })
 }
 
-fn nodes(shared: &Shared) -> NodesReply {
+pub(crate) fn nodes(shared: &Shared) -> NodesReply {
     let status = shared.consensus.status();
     let leadership = shared.leadership().borrow().clone();
     let leads = leadership.is_leader;
@@ -112,6 +112,7 @@ fn nodes(shared: &Shared) -> NodesReply {
         last_log_index: status.last_log_index,
         last_log_term: status.last_log_term,
         snapshot_index: status.snapshot_index,
+        fsync_p99_us: muster_raft::fsync_p99().map(|time| time.as_micros() as u64),
         nodes: shared.consensus.members().into_iter().map(|member| row(member, leads)).collect(),
         waiting: status.waiting,
         incarnation: format!("{:016x}", status.incarnation),

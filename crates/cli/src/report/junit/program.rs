@@ -7,7 +7,7 @@ use muster_proto::v1::{AttemptReport, Outcome, TaskRow};
 use quick_junit::{TestCase, TestCaseStatus};
 
 use super::{case, xml};
-use crate::report::{attempt, failure, sanitise};
+use crate::report::{attempt, sanitise};
 
 /// Returns the `testcase`. `output` is the complete output of the last unsuccessful attempt, if it was fetched.
 pub(super) fn test_case(row: &TaskRow, item: &str, output: Option<&[u8]>) -> TestCase {
@@ -32,7 +32,7 @@ pub(super) fn test_case(row: &TaskRow, item: &str, output: Option<&[u8]>) -> Tes
 
 /// Returns the attempt whose output is shown: the last unsuccessful one, otherwise the last one.
 fn last_word(row: &TaskRow) -> Option<&AttemptReport> {
-    let shown = failure::is_shown(row.result()).then(|| failure::bad_attempts(row)).flatten();
+    let shown = attempt::is_shown(row.result()).then(|| attempt::bad_attempts(row)).flatten();
     shown.map(|(bad, _)| bad).or_else(|| row.attempts.last())?.report.as_ref()
 }
 

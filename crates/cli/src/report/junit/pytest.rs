@@ -10,7 +10,7 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 
 use super::case;
 use super::style::Style;
-use crate::report::{attempt, failure};
+use crate::report::attempt;
 
 /// Message that pytest uses for a part of the suite that could not be loaded.
 const NOT_LOADED: &str = "collection failure";
@@ -20,7 +20,7 @@ const NOT_LOADED: &str = "collection failure";
 pub(super) fn test_case(row: &TaskRow, item: &str, output: Option<&[u8]>, style: &Style) -> TestCase {
     let (classname, name) = names::junit_names(item);
     let last = row.attempts.last().and_then(|attempt| attempt.report.as_ref());
-    let text = Text::of(failure::bad_attempts(row).and_then(|(bad, _)| bad.report.as_ref()), output);
+    let text = Text::of(attempt::bad_attempts(row).and_then(|(bad, _)| bad.report.as_ref()), output);
     let mut test = TestCase::new(name, status(row, last, &text));
     test.set_classname(names::xml(&prefixed(&style.options.prefix, &classname)));
     if let Some(report) = last {
@@ -128,7 +128,7 @@ fn failed(row: &TaskRow, last: &AttemptReport, message: &str, text: &Text) -> Te
     if !text.traceback.is_empty() {
         status.set_description(text.traceback.clone());
     }
-    if let Some((_, earlier)) = failure::bad_attempts(row) {
+    if let Some((_, earlier)) = attempt::bad_attempts(row) {
         status.add_reruns(earlier.into_iter().map(case::rerun));
     }
     status

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Formats a duration with about three digits: `0.004 s`, `1.23 s`, `12.3 s`, `2 m 05 s`, `1 h 02 m`.
-pub(crate) fn show(duration: Duration) -> String {
+pub fn show(duration: Duration) -> String {
     let seconds = duration.as_secs_f64();
     if seconds < 0.9995 {
         return format!("{seconds:.3} s");
@@ -22,29 +22,29 @@ pub(crate) fn show(duration: Duration) -> String {
 }
 
 /// Formats a duration in microseconds, like [`show`].
-pub(crate) fn show_us(us: u64) -> String {
+pub fn show_us(us: u64) -> String {
     show(Duration::from_micros(us))
 }
 
 /// Formats a duration in whole seconds, for values that change while a person reads them: `7 s`, `2 m 05 s`.
-pub(crate) fn show_coarse(duration: Duration) -> String {
+pub fn show_coarse(duration: Duration) -> String {
     if duration.as_secs() < 60 { format!("{} s", duration.as_secs()) } else { show(duration) }
 }
 
 /// Returns the wall clock time, to calculate ages and to show times to people.
-pub(crate) fn wall_ms_now() -> u64 {
+pub fn wall_ms_now() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     since.map_or(0, millis)
 }
 
 /// Formats the time of day in UTC as `07:12:33`.
-pub(crate) fn show_clock(wall_ms: u64) -> String {
+pub fn show_clock(wall_ms: u64) -> String {
     let seconds = wall_ms / 1_000 % 86_400;
     format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60)
 }
 
 /// Returns the milliseconds of a duration from the settings.
-pub(crate) fn millis(duration: Duration) -> u64 {
+pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -10,14 +10,15 @@ use muster_proto::v1::{
 use muster_proto::version::REPORT_FORMAT;
 use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter};
+use utoipa::ToSchema;
 
-use super::sanitise::is_unsafe;
+use crate::sanitise::is_unsafe;
 
 /// Writes one line: `v`, `type`, then the fields of `body`.
 ///
 /// # Errors
 /// Fails if `out` fails.
-pub(crate) fn write_line(out: &mut impl Write, kind: &str, body: impl Serialize) -> io::Result<()> {
+pub fn write_line(out: &mut impl Write, kind: &str, body: impl Serialize) -> io::Result<()> {
     #[derive(Serialize)]
     struct Line<'a, T> {
         v: u32,
@@ -52,17 +53,19 @@ impl Formatter for VisibleFormatter {
 
 /// Data that was read, with a mark if it may be out of date.
 #[derive(Serialize)]
-pub(crate) struct ReadJson<T> {
+pub struct ReadJson<T> {
+    /// The data.
     #[serde(flatten)]
-    pub(crate) body: T,
+    pub body: T,
     /// Index of the last log entry that the data includes. Missing unless the data may be out of date.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) stale_as_of: Option<u64>,
+    pub stale_as_of: Option<u64>,
 }
 
 /// A run.
-#[derive(Serialize)]
-pub(crate) struct RunJson<'a> {
+#[derive(Serialize, ToSchema)]
+#[schema(as = Run)]
+pub struct RunJson<'a> {
     run: &'a str,
     project: &'a str,
     description: &'a str,
@@ -103,7 +106,7 @@ impl<'a> From<&'a RunSummary> for RunJson<'a> {
             client: &run.client,
             verdict: run.verdict().word(),
             exit_code: ended.then(|| run.exit_code()),
-            cancel_reason: super::json_words::cancel_reason(run.cancel_reason()),
+            cancel_reason: crate::json_words::cancel_reason(run.cancel_reason()),
             sealed: run.sealed,
             abandoned: run.abandoned,
             ledger: run.ledger.unwrap_or_default().into(),
@@ -122,8 +125,9 @@ impl<'a> From<&'a RunSummary> for RunJson<'a> {
 }
 
 /// All terms of the ledger.
-#[derive(Serialize)]
-pub(crate) struct LedgerJson {
+#[derive(Serialize, ToSchema)]
+#[schema(as = Ledger)]
+pub struct LedgerJson {
     selected: u64,
     passed: u64,
     flaky: u64,
@@ -142,7 +146,8 @@ pub(crate) struct LedgerJson {
 }
 
 /// Results of quarantined tests.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = Quarantined)]
 struct QuarantinedJson {
     selected: u64,
     passed: u64,
@@ -185,8 +190,9 @@ impl From<Ledger> for LedgerJson {
 }
 
 /// A task with its attempts.
-#[derive(Serialize)]
-pub(crate) struct TaskJson<'a> {
+#[derive(Serialize, ToSchema)]
+#[schema(as = Task)]
+pub struct TaskJson<'a> {
     run: &'a str,
     index: u32,
     name: &'a str,
@@ -204,12 +210,12 @@ pub(crate) struct TaskJson<'a> {
 
 impl<'a> TaskJson<'a> {
     /// Converts a row of the run `run`.
-    pub(crate) fn new(run: &'a str, row: &'a TaskRow) -> Self {
+    pub fn new(run: &'a str, row: &'a TaskRow) -> Self {
         Self {
             run,
             index: row.index,
             name: &row.name,
-            state: super::json_words::task_state(row.state()),
+            state: crate::json_words::task_state(row.state()),
             result: (row.state() == TaskState::Ended).then(|| row.result().word()),
             reason: &row.reason,
             quarantined: row.quarantined,
@@ -221,8 +227,20 @@ impl<'a> TaskJson<'a> {
     }
 }
 
+/// A task with the explanation of its state.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Why)]
+pub struct WhyJson<'a> {
+    /// Sentences for people, the most important first.
+    pub lines: &'a [String],
+    /// The task.
+    #[serde(flatten)]
+    pub task: TaskJson<'a>,
+}
+
 /// Quarantine of a test, because of which its failures do not make the verdict failed.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = Quarantine)]
 struct QuarantineJson<'a> {
     owner: &'a str,
     until: &'a str,
@@ -236,8 +254,9 @@ impl<'a> From<&'a Quarantine> for QuarantineJson<'a> {
 }
 
 /// An attempt that has ended.
-#[derive(Serialize)]
-pub(crate) struct AttemptJson<'a> {
+#[derive(Serialize, ToSchema)]
+#[schema(as = Attempt)]
+pub struct AttemptJson<'a> {
     attempt: u32,
     worker: &'a str,
     outcome: &'static str,
@@ -262,7 +281,8 @@ pub(crate) struct AttemptJson<'a> {
 }
 
 /// Details of an attempt from its test framework.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = Detail)]
 struct DetailJson {
     /// Phase in which the test did not pass: `setup`, `call`, `teardown`. Null if it passed.
     phase: Option<String>,
@@ -291,7 +311,8 @@ impl From<&TestDetail> for DetailJson {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = Metric)]
 struct MetricJson {
     name: String,
     value: f64,
@@ -330,8 +351,9 @@ impl<'a> From<&'a Attempt> for AttemptJson<'a> {
 }
 
 /// A worker.
-#[derive(Serialize)]
-pub(crate) struct WorkerJson<'a> {
+#[derive(Serialize, ToSchema)]
+#[schema(as = Worker)]
+pub struct WorkerJson<'a> {
     name: &'a str,
     session: u64,
     slots: u32,
@@ -362,7 +384,7 @@ impl<'a> From<&'a WorkerRow> for WorkerJson<'a> {
             leased: worker.leased,
             away: worker.away,
             draining: worker.draining,
-            circuit: super::json_words::circuit_state(worker.circuit()),
+            circuit: crate::json_words::circuit_state(worker.circuit()),
             circuit_reason: &worker.circuit_reason,
             circuit_left_ms: (worker.circuit() == CircuitState::Open).then_some(worker.circuit_left_ms),
             quarantined: worker.quarantined,

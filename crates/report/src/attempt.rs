@@ -1,8 +1,8 @@
 //! Describes the end of an attempt in words.
 
-use muster_proto::v1::{Attempt, AttemptReport, Outcome};
+use muster_proto::v1::{Attempt, AttemptReport, Outcome, TaskResult, TaskRow};
 
-use super::{duration, sanitise};
+use crate::{duration, sanitise};
 
 /// Names of Linux signals 1 to 31, in order.
 const SIGNALS: [&str; 31] = [
@@ -40,14 +40,14 @@ const SIGNALS: [&str; 31] = [
 ];
 
 /// Returns the name of a signal: `SIGSEGV`, or `signal 40` if it has no fixed name.
-pub(crate) fn signal_name(number: u32) -> String {
+pub fn signal_name(number: u32) -> String {
     let named = usize::try_from(number).ok().and_then(|n| n.checked_sub(1)).and_then(|at| SIGNALS.get(at));
     named.map_or_else(|| format!("signal {number}"), |name| (*name).to_owned())
 }
 
 /// Describes the end of an attempt without durations: `exit code 3`, `killed by SIGSEGV`, `timed out`. The worker's
 /// message follows if it says more.
-pub(crate) fn end(report: &AttemptReport) -> String {
+pub fn end(report: &AttemptReport) -> String {
     let fact = match report.outcome() {
         Outcome::Passed => "passed".to_owned(),
         Outcome::Skipped => "skipped".to_owned(),
@@ -75,26 +75,26 @@ fn phase(report: &AttemptReport) -> &str {
 }
 
 /// Returns true if a test failed outside its own body, during setup or teardown.
-pub(crate) fn is_error(report: &AttemptReport) -> bool {
+pub fn is_error(report: &AttemptReport) -> bool {
     matches!(phase(report), "setup" | "teardown")
 }
 
 /// Returns the location of the failure: `tests/test_a.py:12`. Returns `None` if no framework reported it.
-pub(crate) fn place(report: &AttemptReport) -> Option<String> {
+pub fn place(report: &AttemptReport) -> Option<String> {
     let detail = report.detail.as_ref().filter(|detail| !detail.file.is_empty())?;
     let file = sanitise::line(&detail.file);
     Some(if detail.line > 0 { format!("{file}:{}", detail.line) } else { file.into_owned() })
 }
 
 /// Describes one attempt in one line: `attempt 2: exit code 3 · 0.012 s`.
-pub(crate) fn summary(attempt: &Attempt) -> String {
+pub fn summary(attempt: &Attempt) -> String {
     let report = attempt.report.clone().unwrap_or_default();
     format!("attempt {}: {} · {}", attempt.number, end(&report), duration::show_us(report.wall_us))
 }
 
 /// Returns true if a reader must see the attempt. Such an attempt ended badly, and was not cancelled, preempted or
 /// returned.
-pub(crate) fn is_bad(attempt: &Attempt) -> bool {
+pub fn is_bad(attempt: &Attempt) -> bool {
     attempt.report.as_ref().is_some_and(|report| {
         matches!(
             report.outcome(),
@@ -106,6 +106,18 @@ pub(crate) fn is_bad(attempt: &Attempt) -> bool {
                 | Outcome::Unspecified
         )
     })
+}
+
+/// Returns true if a result is shown individually. Skipped and cancelled tasks are only counted: there may be thousands
+/// of them, and `muster tasks` lists them.
+pub fn is_shown(result: TaskResult) -> bool {
+    result.is_failure() || matches!(result, TaskResult::Flaky | TaskResult::Infra)
+}
+
+/// Returns the last unsuccessful attempt and the earlier unsuccessful ones.
+pub fn bad_attempts(row: &TaskRow) -> Option<(&Attempt, Vec<&Attempt>)> {
+    let mut bad: Vec<&Attempt> = row.attempts.iter().filter(|attempt| is_bad(attempt)).collect();
+    bad.pop().map(|last| (last, bad))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use muster_proto::v1::{CancelReason, CircuitState, LoadLevel, NoteKind, TaskResult, TaskState};
 
 /// Returns the word for a task's state: `pending`, `leased`, `suspect`, `ended`.
-pub(crate) fn task_state(state: TaskState) -> &'static str {
+pub fn task_state(state: TaskState) -> &'static str {
     match state {
         TaskState::Unspecified => "unspecified",
         TaskState::Pending => "pending",
@@ -14,7 +14,7 @@ pub(crate) fn task_state(state: TaskState) -> &'static str {
 }
 
 /// Returns the state of a circuit: `closed`, `open`, `half_open`.
-pub(crate) fn circuit_state(state: CircuitState) -> &'static str {
+pub fn circuit_state(state: CircuitState) -> &'static str {
     match state {
         CircuitState::Closed | CircuitState::Unspecified => "closed",
         CircuitState::Open => "open",
@@ -23,7 +23,7 @@ pub(crate) fn circuit_state(state: CircuitState) -> &'static str {
 }
 
 /// Returns the reason why a run was told to stop early; `None` if it was not.
-pub(crate) fn cancel_reason(reason: CancelReason) -> Option<&'static str> {
+pub fn cancel_reason(reason: CancelReason) -> Option<&'static str> {
     match reason {
         CancelReason::Unspecified => None,
         CancelReason::Requested => Some("requested"),
@@ -35,7 +35,7 @@ pub(crate) fn cancel_reason(reason: CancelReason) -> Option<&'static str> {
 }
 
 /// Returns the load level of a coordinator; `None` if it reported none.
-pub(crate) fn load_level(level: LoadLevel) -> Option<&'static str> {
+pub fn load_level(level: LoadLevel) -> Option<&'static str> {
     match level {
         LoadLevel::Unspecified => None,
         LoadLevel::Normal => Some("normal"),
@@ -46,7 +46,7 @@ pub(crate) fn load_level(level: LoadLevel) -> Option<&'static str> {
 }
 
 /// Returns the kind of a note.
-pub(crate) fn note_kind(kind: NoteKind) -> &'static str {
+pub fn note_kind(kind: NoteKind) -> &'static str {
     match kind {
         NoteKind::Unspecified => "unspecified",
         NoteKind::WorkerJoined => "worker_joined",
@@ -72,7 +72,7 @@ pub(crate) fn note_kind(kind: NoteKind) -> &'static str {
 ///
 /// # Errors
 /// Returns an error that lists the valid words.
-pub(crate) fn parse_result(word: &str) -> Result<TaskResult, String> {
+pub fn parse_result(word: &str) -> Result<TaskResult, String> {
     let all = [
         TaskResult::Passed,
         TaskResult::Flaky,
@@ -91,7 +91,7 @@ pub(crate) fn parse_result(word: &str) -> Result<TaskResult, String> {
 ///
 /// # Errors
 /// Returns an error that lists the valid words.
-pub(crate) fn parse_state(word: &str) -> Result<TaskState, String> {
+pub fn parse_state(word: &str) -> Result<TaskState, String> {
     // Only the worker knows whether a leased task has started, but users ask for running tasks.
     let word = if word == "running" { task_state(TaskState::Leased) } else { word };
     let all = [TaskState::Pending, TaskState::Leased, TaskState::Suspect, TaskState::Ended];

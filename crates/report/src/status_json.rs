@@ -2,13 +2,15 @@
 
 use muster_proto::v1::StatusReply;
 use serde::Serialize;
+use utoipa::ToSchema;
 
-use super::json::WorkerJson;
-use super::timing_json::TimingJson;
+use crate::json::WorkerJson;
+use crate::timing_json::TimingJson;
 
 /// State of a coordinator.
-#[derive(Serialize)]
-pub(crate) struct StatusJson<'a> {
+#[derive(Serialize, ToSchema)]
+#[schema(as = Status)]
+pub struct StatusJson<'a> {
     /// False if no process hosts the data and it was read from disk.
     hosted: bool,
     version: &'a str,
@@ -33,8 +35,9 @@ pub(crate) struct StatusJson<'a> {
 }
 
 /// Load of the node that was asked; null if no process hosts.
-#[derive(Debug, Serialize)]
-pub(crate) struct LoadJson<'a> {
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Load)]
+pub struct LoadJson<'a> {
     level: Option<&'static str>,
     /// Reason for the load level.
     reason: &'a str,
@@ -49,11 +52,11 @@ pub(crate) struct LoadJson<'a> {
 
 impl<'a> LoadJson<'a> {
     /// Creates the object from a node's reply.
-    pub(crate) fn new(status: &'a StatusReply) -> Self {
+    pub fn new(status: &'a StatusReply) -> Self {
         let known = |bytes: u64| (bytes > 0).then_some(bytes);
         let disk = known(status.disk_reserve_bytes);
         Self {
-            level: super::json_words::load_level(status.level()),
+            level: crate::json_words::load_level(status.level()),
             reason: &status.level_reason,
             memory_bytes: known(status.memory_bytes),
             memory_limit_bytes: known(status.memory_limit_bytes),
@@ -66,7 +69,7 @@ impl<'a> LoadJson<'a> {
 
 impl<'a> StatusJson<'a> {
     /// Creates the object from a node's reply.
-    pub(crate) fn new(status: &'a StatusReply, hosted: bool) -> Self {
+    pub fn new(status: &'a StatusReply, hosted: bool) -> Self {
         Self {
             hosted,
             version: &status.version,

@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 
 /// Treatment of colours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Colours {
+pub enum Colours {
     /// Left out.
     Drop,
     /// Rebuilds the colours and resets them at the end of each line.
@@ -23,7 +23,7 @@ const REPETITIONS_MAX: usize = 8;
 const SGR_NUMBERS_MAX: usize = 16;
 
 /// Converts text to one line. Line ends and tabs also become visible.
-pub(crate) fn line(text: &str) -> Cow<'_, str> {
+pub fn line(text: &str) -> Cow<'_, str> {
     if !text.chars().any(is_unsafe) {
         return Cow::Borrowed(text);
     }
@@ -33,7 +33,7 @@ pub(crate) fn line(text: &str) -> Cow<'_, str> {
 }
 
 /// Converts bytes, such as an argument or a path, to one line.
-pub(crate) fn line_bytes(bytes: &[u8]) -> String {
+pub fn line_bytes(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         chunk.valid().chars().for_each(|c| push_visible(&mut out, c));
@@ -44,7 +44,7 @@ pub(crate) fn line_bytes(bytes: &[u8]) -> String {
 
 /// Returns the lines of an output without line ends. An unfinished last line counts as a line. An empty output has no
 /// lines.
-pub(crate) fn lines(bytes: &[u8], colours: Colours) -> impl Iterator<Item = String> {
+pub fn lines(bytes: &[u8], colours: Colours) -> impl Iterator<Item = String> {
     let whole = bytes.strip_suffix(b"\n").unwrap_or(bytes);
     let mut rest = (!bytes.is_empty()).then_some(whole);
     std::iter::from_fn(move || {
@@ -60,7 +60,7 @@ pub(crate) fn lines(bytes: &[u8], colours: Colours) -> impl Iterator<Item = Stri
 
 /// Makes a text of several lines safe to show. The text is muster's own, such as an error message, but quotes foreign
 /// text.
-pub(crate) fn paragraph(text: &str) -> String {
+pub fn paragraph(text: &str) -> String {
     text.split('\n').map(line).collect::<Vec<_>>().join("\n")
 }
 
@@ -162,7 +162,7 @@ fn rebuild(numbers: &[u8]) -> String {
 }
 
 /// Returns true for characters that a terminal interprets or does not show, and for those that reorder the shown text.
-pub(crate) fn is_unsafe(c: char) -> bool {
+pub fn is_unsafe(c: char) -> bool {
     c.is_control()
         || matches!(c,
             '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}'

@@ -3,9 +3,11 @@
 use muster_core::leader::Timing;
 use muster_proto::v1::StatusReply;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 /// Time limits after which a worker is given up.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Timing)]
 pub(super) struct TimingJson {
     heartbeat_ms: u64,
     /// Silence after which a worker loses its leases.

@@ -1,0 +1,10 @@
+//! Views of runs that the terminal, the files and the HTTP API share. Nothing here reads a clock, a file or a socket.
+
+pub mod attempt;
+pub mod duration;
+pub mod json;
+pub mod json_words;
+pub mod node_json;
+pub mod sanitise;
+pub mod status_json;
+mod timing_json;
