@@ -64,8 +64,8 @@ impl Ran {
 }
 
 impl BreakerBench {
-    /// Measures and prints the table. Returns false if a limit is not met.
-    pub(crate) async fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    /// Runs the benchmark.
+    pub(crate) async fn measure(&self) -> anyhow::Result<Report> {
         let dir = tempfile::tempdir()?;
         std::fs::write(dir.path().join("muster_bench_sick.py"), PLUGIN)?;
         let (mut healthy, mut with, mut without) = (Vec::new(), Vec::new(), Vec::new());
@@ -101,9 +101,7 @@ impl BreakerBench {
             Figure::of("nobody asks (--confirm-failures off)", "s", of(&without, wall), None),
             Figure::of("the same, healthy tests that are reported failed", "tests", of(&without, Ran::blamed), None),
         ];
-        let report = Report { v: 1, bench: "breaker", environment: Environment::observe(dir.path())?, figures };
-        report.print(json)?;
-        Ok(report.kept())
+        Ok(Report::new("breaker", Environment::observe(dir.path())?, figures))
     }
 
     /// Runs the suite once on a new cluster, so that no circuit is open at the beginning.

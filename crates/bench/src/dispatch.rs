@@ -38,8 +38,8 @@ pub(crate) struct DispatchBench {
 }
 
 impl DispatchBench {
-    /// Measures and prints the table. Returns false if a limit is not met.
-    pub(crate) async fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    /// Runs the benchmark.
+    pub(crate) async fn measure(&self) -> anyhow::Result<Report> {
         let dir = tempfile::tempdir()?;
         let nodes = Nodes::start(dir.path(), 3).await?;
         let slots = Environment::observe(dir.path())?.cores();
@@ -49,9 +49,7 @@ impl DispatchBench {
         let mut figures = self.latency(dir.path(), &client).await?;
         figures.extend(self.throughput(dir.path(), &nodes)?);
         drop(worker);
-        let report = Report { v: 1, bench: "dispatch", environment: Environment::observe(dir.path())?, figures };
-        report.print(json)?;
-        Ok(report.kept())
+        Ok(Report::new("dispatch", Environment::observe(dir.path())?, figures))
     }
 
     /// Measures the time until a task starts, which the task signals by opening a pipe. Alternates between tasks

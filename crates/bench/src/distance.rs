@@ -28,16 +28,14 @@ pub(crate) struct DistanceBench {
 }
 
 impl DistanceBench {
-    /// Measures and prints the table. Returns false if a limit is not met.
-    pub(crate) async fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    /// Runs the benchmark.
+    pub(crate) async fn measure(&self) -> anyhow::Result<Report> {
         let dir = tempfile::tempdir()?;
         let mut figures = Vec::new();
         for round_trip in &self.round_trips {
             figures.extend(self.at(dir.path(), *round_trip).await?);
         }
-        let report = Report { v: 1, bench: "distance", environment: Environment::observe(dir.path())?, figures };
-        report.print(json)?;
-        Ok(report.kept())
+        Ok(Report::new("distance", Environment::observe(dir.path())?, figures))
     }
 
     async fn at(&self, dir: &std::path::Path, round_trip: u32) -> anyhow::Result<Vec<Figure>> {

@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 
 use crate::environment::Environment;
 use crate::nodes::Nodes;
+use crate::plot::Plot;
 use crate::report::{Figure, Report};
 use crate::requests;
 
@@ -19,6 +20,8 @@ use crate::requests;
 const WRITERS: usize = 4;
 /// Maximum time without an acknowledged write. A longer silence fails the trial.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Time before and after a failover that its timeline shows.
+const TIMELINE_MARGIN: Duration = Duration::from_millis(300);
 
 /// Arguments.
 #[derive(clap::Args, Debug)]
@@ -43,11 +46,13 @@ struct Written {
 }
 
 impl FailoverBench {
-    /// Measures and prints the table. Returns false if a limit is not met.
-    pub(crate) async fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    /// Runs the benchmark.
+    pub(crate) async fn measure(&self) -> anyhow::Result<Report> {
         let dir = tempfile::tempdir()?;
         let mut nodes = Nodes::start(dir.path(), 3).await?;
         let (mut gaps, mut failed) = (Vec::new(), 0);
+        let mut times = Plot::new("Failover times", "trial", "ms");
+        let mut timeline = None;
         for trial in 0..self.trials {
             let leader = nodes.leader().await?;
             // Writers connect through the remaining nodes. A client of the node that dies would first have to connect
@@ -59,6 +64,11 @@ impl FailoverBench {
             for writer in &writers {
                 writer.acknowledged(20).await?;
             }
+            // The timeline shows the ordinary rate on both sides of the first failover.
+            let margin = if trial == 0 { TIMELINE_MARGIN } else { Duration::ZERO };
+            let sampling =
+                (trial == 0).then(|| tokio::spawn(sample(writers.iter().map(|one| one.written.clone()).collect())));
+            tokio::time::sleep(margin).await;
             let begun = Instant::now();
             if self.planned {
                 let client = Client::connect_tcp(&entries[0], &Access::default()).await?;
@@ -73,8 +83,13 @@ impl FailoverBench {
                 first = first.min(writer.after(killed).await?);
             }
             gaps.push(first.as_secs_f64() * 1e3);
+            times.add("until the next write", f64::from(trial + 1), first.as_secs_f64() * 1e3);
+            tokio::time::sleep(margin).await;
             for writer in writers {
                 failed += writer.stop().await?;
+            }
+            if let Some(sampling) = sampling {
+                timeline = Some(draw_timeline(&sampling.await?, killed));
             }
             if !self.planned {
                 nodes.run(leader)?;
@@ -89,10 +104,29 @@ impl FailoverBench {
         if self.planned {
             figures.push(Figure::of("requests that failed", "", vec![failed as f64], Some(0.0)));
         }
-        let report = Report { v: 1, bench: "failover", environment: Environment::observe(dir.path())?, figures };
-        report.print(json)?;
-        Ok(report.kept())
+        let plots = [times].into_iter().chain(timeline).collect();
+        Ok(Report { plots, ..Report::new("failover", Environment::observe(dir.path())?, figures) })
     }
+}
+
+/// Counts the acknowledged writes every 10 ms, until a writer stops.
+async fn sample(writers: Vec<watch::Receiver<Written>>) -> Vec<(Instant, u64)> {
+    let mut samples = Vec::new();
+    while writers.iter().all(|written| written.has_changed().is_ok()) {
+        samples.push((Instant::now(), writers.iter().map(|written| written.borrow().acknowledged).sum()));
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    samples
+}
+
+fn draw_timeline(samples: &[(Instant, u64)], lost: Instant) -> Plot {
+    let mut plot = Plot::new("Timeline of the first failover", "ms after the leader went", "writes/s");
+    for (&(from, before), &(to, after)) in samples.iter().zip(samples.iter().skip(1)) {
+        // One of the two differences is zero.
+        let seconds = (to - lost).as_secs_f64() - (lost - to).as_secs_f64();
+        plot.add("acknowledged", seconds * 1e3, (after - before) as f64 / (to - from).as_secs_f64());
+    }
+    plot
 }
 
 /// Client that writes one task after the other. It repeats each write until it succeeds.

@@ -15,6 +15,7 @@ mod light;
 mod load;
 mod nodes;
 mod overload;
+mod plot;
 mod redundancy;
 mod relay;
 mod report;
@@ -27,12 +28,17 @@ mod stream;
 mod wire;
 mod worker;
 
+pub use report::Report;
+
 /// Arguments of `muster bench`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  muster bench run")]
 pub struct BenchArgs {
     #[command(subcommand)]
     what: Bench,
+    /// Also write the figures with plots, as one file that needs no server
+    #[arg(long, global = true, value_name = "FILE")]
+    pub html: Option<std::path::PathBuf>,
 }
 
 #[derive(clap::Subcommand, Debug)]
@@ -71,21 +77,21 @@ enum Bench {
     Schedule(schedule::ScheduleBench),
 }
 
-/// Runs a benchmark and prints its table. Returns true if all figures are within their limits.
+/// Runs a benchmark.
 ///
 /// # Errors
 /// Fails if something could not be measured.
-pub async fn measure(args: &BenchArgs, json: bool) -> anyhow::Result<bool> {
+pub async fn measure(args: &BenchArgs) -> anyhow::Result<Report> {
     match &args.what {
-        Bench::Run(bench) => bench.measure(json),
-        Bench::Redundancy(bench) => bench.measure(json).await,
-        Bench::Failover(bench) => bench.measure(json).await,
-        Bench::Dispatch(bench) => bench.measure(json).await,
-        Bench::Scale(bench) => bench.measure(json).await,
-        Bench::Breaker(bench) => bench.measure(json).await,
-        Bench::Overload(bench) => bench.measure(json).await,
-        Bench::Steady(bench) => bench.measure(json).await,
-        Bench::Distance(bench) => bench.measure(json).await,
-        Bench::Schedule(bench) => bench.measure(json),
+        Bench::Run(bench) => bench.measure(),
+        Bench::Redundancy(bench) => bench.measure().await,
+        Bench::Failover(bench) => bench.measure().await,
+        Bench::Dispatch(bench) => bench.measure().await,
+        Bench::Scale(bench) => bench.measure().await,
+        Bench::Breaker(bench) => bench.measure().await,
+        Bench::Overload(bench) => bench.measure().await,
+        Bench::Steady(bench) => bench.measure().await,
+        Bench::Distance(bench) => bench.measure().await,
+        Bench::Schedule(bench) => bench.measure(),
     }
 }

@@ -73,8 +73,8 @@ struct Part {
 }
 
 impl OverloadBench {
-    /// Measures and prints the table. Returns `false` if a limit is not met.
-    pub(crate) async fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    /// Runs the benchmark.
+    pub(crate) async fn measure(&self) -> anyhow::Result<Report> {
         let dir = tempfile::tempdir()?;
         let limit = self.memory_limit.as_u64().to_string();
         let nodes = Nodes::start_with(dir.path(), 3, &["--memory-limit", &limit]).await?;
@@ -89,14 +89,11 @@ impl OverloadBench {
         let peak = bench.part(sustainable * 1.1, part).await?;
         let over = bench.part(sustainable * TIMES, Duration::from_secs(self.seconds)).await?;
         let lost = pool.seen.lost.load(Ordering::Relaxed);
-        let report = Report {
-            v: 1,
-            bench: "overload",
-            environment: Environment::observe(dir.path())?,
-            figures: self.figures(sustainable, &little, &peak, &over, lost),
-        };
-        report.print(json)?;
-        Ok(report.kept())
+        Ok(Report::new(
+            "overload",
+            Environment::observe(dir.path())?,
+            self.figures(sustainable, &little, &peak, &over, lost),
+        ))
     }
 
     fn figures(&self, sustainable: f64, little: &Part, peak: &Part, over: &Part, lost: u64) -> Vec<Figure> {

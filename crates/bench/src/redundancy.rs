@@ -11,7 +11,8 @@ use crate::etcd::{self, Etcd};
 use crate::floor;
 use crate::load::{self, Outcome, Pace, What};
 use crate::nodes::Nodes;
-use crate::report::{Figure, Report};
+use crate::plot::Plot;
+use crate::report::{Figure, Report, median};
 use crate::requests;
 
 /// Arguments.
@@ -108,11 +109,25 @@ struct Measured {
     others_cpu_us: f64,
 }
 
+/// Adds a load of single writes at full speed to the plots.
+fn draw([throughput, latency]: &mut [Plot; 2], load: &Load, series: &str, trials: &[Measured]) {
+    if !matches!(load.what, What::Add { tasks: 1 }) || load.every_us.is_some() {
+        return;
+    }
+    let of = |value: fn(&Outcome) -> f64| median(&trials.iter().map(|trial| value(&trial.outcome)).collect::<Vec<_>>());
+    let clients = load.in_flight as f64;
+    throughput.add(series, clients, of(Outcome::rate));
+    latency.add(&format!("{series}, median"), clients, of(|outcome| outcome.quantile_ms(0.5)));
+    latency.add(&format!("{series}, p99"), clients, of(|outcome| outcome.quantile_ms(0.99)));
+}
+
 impl RedundancyBench {
-    /// Measures one node and three nodes in turns, and prints the table. Returns `false` if a limit is not met.
-    pub(crate) async fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    /// Measures one node and three nodes in turns.
+    pub(crate) async fn measure(&self) -> anyhow::Result<Report> {
         let dir = tempfile::tempdir()?;
         let mut figures = Vec::new();
+        let clients = "clients, one request each";
+        let mut plots = [Plot::new("Throughput by clients", clients, "writes/s"), Plot::new("Latency", clients, "ms")];
         let wanted = |load: &&Load| self.only.as_ref().is_none_or(|part| load.name.contains(part));
         for load in LOADS.iter().filter(wanted) {
             let (mut alone, mut three, mut etcd, mut etcd_alone) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
@@ -129,6 +144,8 @@ impl RedundancyBench {
                     etcd_alone.push(self.peer(program, &peer, 1, PUT, load).await?);
                 }
             }
+            draw(&mut plots, load, "1 node", &alone);
+            draw(&mut plots, load, "3 nodes", &three);
             figures.extend(self.compare(load, &alone, &three));
             figures.extend(price_of_etcd(load, &etcd, &etcd_alone));
             figures.extend(beside_etcd(load, &three, &etcd));
@@ -138,9 +155,7 @@ impl RedundancyBench {
         }
         figures.push(self.fsyncs(dir.path())?);
         let environment = Environment::observe(dir.path())?;
-        let report = Report { v: 1, bench: "redundancy", environment, figures };
-        report.print(json)?;
-        Ok(report.kept())
+        Ok(Report { plots: plots.into(), ..Report::new("redundancy", environment, figures) })
     }
 
     /// Compares fsyncs of three files at once with fsyncs of one. Three nodes on one disk wait for one another there,

@@ -5,6 +5,7 @@ use std::io::Write;
 use serde::Serialize;
 
 use crate::environment::Environment;
+use crate::plot::Plot;
 
 /// One line of the table.
 #[derive(Debug, Serialize)]
@@ -25,7 +26,7 @@ pub(crate) struct Figure {
 
 /// The whole report.
 #[derive(Debug, Serialize)]
-pub(crate) struct Report {
+pub struct Report {
     /// Version of this format.
     pub(crate) v: u32,
     /// Name of the benchmark.
@@ -34,6 +35,8 @@ pub(crate) struct Report {
     pub(crate) environment: Environment,
     /// The figures.
     pub(crate) figures: Vec<Figure>,
+    /// Curves that the figures alone do not show.
+    pub(crate) plots: Vec<Plot>,
 }
 
 /// Returns the median of the trials.
@@ -79,13 +82,20 @@ impl Figure {
 }
 
 impl Report {
+    pub(crate) fn new(bench: &'static str, environment: Environment, figures: Vec<Figure>) -> Self {
+        Self { v: muster_proto::version::REPORT_FORMAT, bench, environment, figures, plots: Vec::new() }
+    }
+
     /// Returns true if every figure is within its limit.
-    pub(crate) fn kept(&self) -> bool {
+    pub fn kept(&self) -> bool {
         self.figures.iter().all(Figure::kept)
     }
 
     /// Prints the report for people or as JSON.
-    pub(crate) fn print(&self, json: bool) -> anyhow::Result<()> {
+    ///
+    /// # Errors
+    /// Fails if standard output cannot be written.
+    pub fn print(&self, json: bool) -> anyhow::Result<()> {
         let mut out = std::io::stdout().lock();
         if json {
             serde_json::to_writer_pretty(&mut out, self)?;

@@ -1,7 +1,6 @@
 //! `muster bench run`: measures the cost of running plain commands through muster.
 
 use anyhow::Context;
-use muster_proto::version::REPORT_FORMAT;
 
 use crate::child::{self, Measured};
 use crate::environment::Environment;
@@ -33,7 +32,7 @@ pub(crate) struct RunBench {
 
 impl RunBench {
     /// Measures all figures. Returns true if each is within its limit.
-    pub(crate) fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    pub(crate) fn measure(&self) -> anyhow::Result<Report> {
         let dir = tempfile::Builder::new().prefix("muster-bench-").tempdir_in(".");
         let dir = dir.context("cannot make a directory for the benchmark here; run it where you can write")?;
         let environment = Environment::observe(dir.path())?;
@@ -45,9 +44,7 @@ impl RunBench {
         if !self.no_memory {
             figures.extend(memory(dir.path(), cores)?);
         }
-        let report = Report { v: REPORT_FORMAT, bench: "run", environment, figures };
-        report.print(json)?;
-        Ok(report.kept())
+        Ok(Report::new("run", environment, figures))
     }
 
     /// Runs the bare loop and muster in turns, so that a slow period of the machine affects both.

@@ -44,8 +44,8 @@ pub(crate) struct ScaleBench {
 }
 
 impl ScaleBench {
-    /// Measures and prints the table. Returns `false` if a limit is not met.
-    pub(crate) async fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    /// Runs the benchmark.
+    pub(crate) async fn measure(&self) -> anyhow::Result<Report> {
         let dir = tempfile::tempdir()?;
         let mut nodes = Nodes::start(dir.path(), 3).await?;
         let leader = nodes.leader().await?;
@@ -60,9 +60,7 @@ impl ScaleBench {
         figures.extend(self.snapshots(&client).await?);
         figures.push(self.restarts(&mut nodes).await?);
         let environment = Environment::observe(dir.path())?;
-        let report = Report { v: 1, bench: "scale", environment, figures };
-        report.print(json)?;
-        Ok(report.kept())
+        Ok(Report::new("scale", environment, figures))
     }
 
     /// Measures writes at a steady pace, without a snapshot and during snapshots.

@@ -54,8 +54,8 @@ struct Measured {
 }
 
 impl ScheduleBench {
-    /// Measures and prints the table. Returns `false` if a limit is not met.
-    pub(crate) fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    /// Runs the benchmark.
+    pub(crate) fn measure(&self) -> anyhow::Result<Report> {
         let mut figures = Vec::new();
         for (name, of) in SHAPES {
             let mut steady = Vec::new();
@@ -72,9 +72,7 @@ impl ScheduleBench {
             }
         }
         let environment = Environment::observe(&std::env::temp_dir())?;
-        let report = Report { v: 1, bench: "schedule", environment, figures };
-        report.print(json)?;
-        Ok(report.kept())
+        Ok(Report::new("schedule", environment, figures))
     }
 
     fn trials(&self, shape: Shape) -> anyhow::Result<Measured> {

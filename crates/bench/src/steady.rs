@@ -22,8 +22,8 @@ pub(crate) struct SteadyBench {
 }
 
 impl SteadyBench {
-    /// Measures and prints the table. Returns `false` if a limit is not met.
-    pub(crate) async fn measure(&self, json: bool) -> anyhow::Result<bool> {
+    /// Runs the benchmark.
+    pub(crate) async fn measure(&self) -> anyhow::Result<Report> {
         let dir = tempfile::tempdir()?;
         let nodes = Nodes::start(dir.path(), 3).await?;
         let first = nodes.term().await?;
@@ -47,8 +47,6 @@ impl SteadyBench {
             ),
             Figure::of("requests that failed", "", vec![failed as f64], Some(0.0)),
         ];
-        let report = Report { v: 1, bench: "steady", environment: Environment::observe(dir.path())?, figures };
-        report.print(json)?;
-        Ok(report.kept())
+        Ok(Report::new("steady", Environment::observe(dir.path())?, figures))
     }
 }

@@ -41,6 +41,8 @@ pub struct Config {
     /// Decides which callers may call which methods. Without a guard, every caller that can connect may call
     /// everything.
     pub guard: Option<Arc<Guard>>,
+    /// Host names under which the web page is served, besides those of the members.
+    pub allowed_hosts: Vec<String>,
     /// Certificate and key with which the node identifies itself.
     pub tls: Option<Arc<Tls>>,
     /// Audit trail that records changes and their callers.
@@ -72,6 +74,7 @@ impl Config {
             clock: Arc::new(SystemClock::new()),
             channels: None,
             guard: None,
+            allowed_hosts: Vec::new(),
             tls: None,
             audit: None,
             blobs_bytes_max: BLOBS_BYTES_MAX,

@@ -12,6 +12,7 @@
 //! | [`blobs`] | data outside the log, on a majority of the nodes |
 //! | [`comparison`] | the check that all nodes have the same state |
 //! | [`pages`] | `/metrics`, `/livez`, `/readyz` |
+//! | [`web`] | the HTTP API and the web page |
 //!
 //! By design, this crate holds no state that a new leader would miss. State here can be lost; lasting state is in the
 //! log. `muster_core` does the scheduling, and consensus is behind [`Consensus`].
@@ -35,6 +36,7 @@ mod pages;
 pub mod query;
 mod shared;
 mod watch;
+mod web;
 
 pub use archive::{ArchiveReader, ArchivedRun, DirArchive, NoArchive};
 pub use auth::audit::{Audit, AuditRow, audit_rows};
@@ -50,6 +52,7 @@ pub use leader::host_restart::RecoverError;
 pub use net::channels::Channels;
 pub use net::listen;
 pub use net::serve::ServeError;
+pub use web::local as local_pages;
 
 /// Generated stubs of package `muster.v1`. The messages are those of `muster_proto::v1`.
 #[allow(missing_docs, unreachable_pub, clippy::all, reason = "generated from the documented .proto files")]

@@ -54,7 +54,9 @@ pub const SERVED_CONNECTIONS_MAX: usize = 4_096;
 /// Maximum number of HTTP/1.1 connections at one time.
 pub const HTTP1_CONNECTIONS_MAX: usize = 256;
 /// Maximum time for one HTTP/1.1 connection, from its first bytes to the end of the reply, in milliseconds.
-pub const HTTP1_CONNECTION_MS_MAX: u64 = 10_000;
+pub const HTTP1_CONNECTION_MS_MAX: u64 = 75_000;
+/// Maximum time until the headers of an HTTP/1.1 request are complete, in milliseconds.
+pub const HTTP1_HEAD_MS_MAX: u64 = 10_000;
 /// Maximum size of a request before its body, in bytes.
 pub const HTTP1_HEAD_BYTES_MAX: usize = 16 << 10;
 /// Time without a turn after which the main loop counts as stuck for good, in milliseconds.

@@ -4,6 +4,7 @@ pub(crate) mod admission;
 pub(crate) mod channels;
 pub(crate) mod codec;
 pub(crate) mod forward;
+pub(crate) mod http;
 pub mod listen;
 pub(crate) mod places;
 mod retryable;

@@ -18,21 +18,21 @@ use tonic::{Code, Status};
 use crate::auth::gate;
 use crate::shared::Shared;
 
-/// Answer to unsupported requests.
-const THERE_IS: &str = "only GET /metrics, /livez and /readyz exist here; everything else is gRPC over HTTP/2";
 const TEXT: &str = "text/plain; charset=utf-8";
 
 /// HTTP response, held completely in memory. The size of a page depends on the number of workers.
 pub(crate) type Page = Response<Full<Bytes>>;
 
+/// Returns true for the paths that [`answer`] serves.
+pub(crate) fn serves(path: &str) -> bool {
+    matches!(path, "/metrics" | "/livez" | "/readyz")
+}
+
 /// Answers one request and ignores its body.
 pub(crate) async fn answer<B>(shared: &Shared, mut request: Request<B>) -> Page {
     let path = request.uri().path();
-    if !matches!(path, "/metrics" | "/livez" | "/readyz") {
-        return page(StatusCode::NOT_FOUND, TEXT, format!("not found: {THERE_IS}\n"));
-    }
     if request.method() != Method::GET {
-        let mut refused = page(StatusCode::METHOD_NOT_ALLOWED, TEXT, format!("not allowed: {THERE_IS}\n"));
+        let mut refused = page(StatusCode::METHOD_NOT_ALLOWED, TEXT, "not allowed: use GET\n".into());
         refused.headers_mut().insert(header::ALLOW, header::HeaderValue::from_static("GET"));
         return refused;
     }

@@ -67,7 +67,7 @@ pub enum Answer<T> {
 }
 
 impl<T> Answer<T> {
-    fn archived(reading: impl FnOnce(&dyn ArchiveReader) -> Result<T, QueryError> + Send + 'static) -> Self {
+    pub(crate) fn archived(reading: impl FnOnce(&dyn ArchiveReader) -> Result<T, QueryError> + Send + 'static) -> Self {
         Self::Archived(Box::new(reading))
     }
 

@@ -106,9 +106,11 @@ impl Shared {
         if id.is_empty() { self.config.cluster.clone() } else { id }
     }
 
-    /// Returns the token with this hash, if the cluster knows it.
+    /// Returns the token with this hash, if the cluster knows it. A browser's session has only the beginning of the hash.
     pub(crate) fn token(&self, sha256: &str) -> Option<Token> {
-        self.read(|state| state.token(sha256).cloned())
+        self.read(|state| {
+            state.token(sha256).or_else(|| state.tokens().find(|token| token.sha256.starts_with(sha256))).cloned()
+        })
     }
 
     /// Returns the channel to the main loop.
@@ -241,6 +243,11 @@ impl Shared {
             Ok(Err(Failure::Coordinator(status))) => Err(status),
             Err(_) => Err(self.gone()),
         }
+    }
+
+    /// Returns the reader of archives, which blocks.
+    pub(crate) fn archive(&self) -> &dyn ArchiveReader {
+        self.archive.as_ref()
     }
 
     /// Completes an answer. Files are read on a thread that may block.

@@ -143,7 +143,7 @@ async fn slow_or_bad_clients_are_cut_off() {
     let others = async {
         for (said, answer) in [
             ("what is this?\r\n\r\n".to_owned(), "HTTP/1.1 400"),
-            ("GET / HTTP/1.1\r\n\r\n".to_owned(), "HTTP/1.1 404"),
+            ("GET /nothing HTTP/1.1\r\nhost: localhost\r\n\r\n".to_owned(), "HTTP/1.1 404"),
             ("POST /livez HTTP/1.1\r\ncontent-length: 0\r\n\r\n".to_owned(), "HTTP/1.1 405"),
             ("GET /livez HTTP/1.0\r\n\r\n".to_owned(), "HTTP/1.0 200"),
         ] {

@@ -246,6 +246,36 @@ fn unfit(session: &Session, fit: Option<&Fit>) -> Option<String> {
     Some(format!("worker {name}: needs {amount} of {resource}, has {}", session.declared(resource)))
 }
 
+/// Waiting tasks of a run that have the same requirements.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Waiting {
+    /// Their number.
+    pub count: u64,
+    /// The requirements, as written on the command line.
+    pub needs: String,
+    /// True if no connected worker takes them.
+    pub stuck: bool,
+    /// The task that is next.
+    pub task: Option<u32>,
+    /// Why that task waits.
+    pub why: Vec<String>,
+}
+
+/// Returns all waiting tasks of a run, by kind.
+pub fn waiting<'a>(state: &'a State, run: &'a Run) -> impl Iterator<Item = Waiting> + 'a {
+    let queues = || state.index.ready.get(&run.key()).into_iter().flat_map(|queues| queues.iter());
+    let count =
+        (run.ledger().pending + run.ledger().suspect).saturating_sub(queues().map(|(_, ready)| ready.count()).sum());
+    let reason = "pending: waits for earlier tasks, or for the pause before a retry";
+    let not_ready = (count > 0).then(|| Waiting { count, why: vec![reason.into()], ..Waiting::default() });
+    let ready = queues().filter_map(|(fit, ready)| {
+        let (fit, index) = (state.index.fits.get(fit).cloned(), ready.head()?.3);
+        let (stuck, needs) = (!state.has_taker(fit.as_deref()), Stranded { run: run.key(), fit }.needs());
+        Some(Waiting { count: ready.count(), needs, stuck, task: Some(index), why: why(state, run, index) })
+    });
+    ready.chain(not_ready)
+}
+
 /// Ready tasks of a run that no connected worker takes, now or later.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stranded {

@@ -15,6 +15,7 @@ pub mod issue;
 pub mod limits;
 mod pem;
 pub mod role;
+pub mod session;
 mod stamp;
 pub mod tls;
 pub mod tokens;

@@ -195,6 +195,7 @@ impl Tls {
 
 impl Loaded {
     fn read(files: &TlsFiles) -> Result<Self, TlsError> {
+        #[expect(deprecated, reason = "ring has no post-quantum key exchange, but builds with a C compiler alone")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut stamps = Vec::new();
         let roots = Arc::new(roots(&files.ca, &mut stamps)?);

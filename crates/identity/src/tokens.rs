@@ -166,6 +166,14 @@ impl TokenFile {
         known.get(&hash(token)).ok_or(TokenError::Unknown)?.clone().check()
     }
 
+    /// Returns the row whose hash begins with `prefix`, whether or not it has expired.
+    ///
+    /// # Errors
+    /// When the file cannot be used.
+    pub fn by_hash_prefix(&self, prefix: &str) -> Result<Option<TokenRow>, TokenError> {
+        Ok(self.by_hash()?.values().find(|row| row.sha256.starts_with(prefix)).cloned())
+    }
+
     /// Creates a token and adds it to the file, which is created if necessary. Returns the token, which cannot be
     /// recovered later.
     ///

@@ -134,6 +134,7 @@ async fn show(dir: &Path, name: &str, address: &str) -> io::Result<()> {
     let mut roots = RootCertStore::empty();
     roots.add(chain(&pem("ca.pem".into())).remove(0)).unwrap();
     let key = PrivateKeyDer::from_pem_slice(&pem(format!("{name}.key"))).unwrap();
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but builds with a C compiler alone")]
     let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()

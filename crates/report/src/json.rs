@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter};
 use utoipa::ToSchema;
 
+use crate::cause::Cause;
 use crate::sanitise::is_unsafe;
 
 /// Writes one line: `v`, `type`, then the fields of `body`.
@@ -200,6 +201,8 @@ pub struct TaskJson<'a> {
     /// Null while the task has no result.
     result: Option<&'static str>,
     reason: &'a str,
+    /// Id of the cause, which similar failures share; null if nothing went wrong.
+    cause: Option<String>,
     quarantined: bool,
     /// Owner, end date and reason of the quarantine; null if the test is not quarantined.
     quarantine: Option<QuarantineJson<'a>>,
@@ -218,6 +221,7 @@ impl<'a> TaskJson<'a> {
             state: crate::json_words::task_state(row.state()),
             result: (row.state() == TaskState::Ended).then(|| row.result().word()),
             reason: &row.reason,
+            cause: Cause::of(row).map(|cause| cause.id),
             quarantined: row.quarantined,
             quarantine: row.quarantine.as_ref().map(QuarantineJson::from),
             expected_us: row.expected_us,

@@ -1,10 +1,15 @@
 //! Views of runs that the terminal, the files and the HTTP API share. Nothing here reads a clock, a file or a socket.
 
 pub mod attempt;
+pub mod cause;
+pub mod causes;
 pub mod duration;
 pub mod json;
 pub mod json_words;
+pub mod limits;
 pub mod node_json;
+pub mod page;
 pub mod sanitise;
 pub mod status_json;
+pub mod timeline;
 mod timing_json;

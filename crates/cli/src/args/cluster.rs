@@ -62,6 +62,9 @@ pub(crate) struct CoordinatorArgs {
     #[arg(long, value_name = "FILE", env = "MUSTER_TOKENS", hide_env_values = true,
           value_parser = value::path())]
     pub(crate) tokens: Option<PathBuf>,
+    /// Further host names for the web pages and the HTTP API, such as that of a load balancer
+    #[arg(long, value_name = "NAME,NAME", env = "MUSTER_ALLOW_HOST", hide_env_values = true)]
+    pub(crate) allow_host: Vec<String>,
     /// Accept all users of this machine, and other machines, without TLS or authentication
     #[arg(long, value_name = "BOOL", env = "MUSTER_INSECURE", hide_env_values = true, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new())]

@@ -11,6 +11,7 @@ pub(crate) mod pytest;
 pub(crate) mod read;
 #[cfg(test)]
 mod reference;
+pub(crate) mod report;
 pub(crate) mod run;
 pub(crate) mod tenants;
 pub(crate) mod value;
@@ -150,6 +151,10 @@ pub(crate) enum Command {
     Logs(LogsArgs),
     /// Explain the state of a task
     Why(WhyArgs),
+    /// Write a run as HTML, Markdown, JUnit, JSON or CSV
+    Report(report::WriteReportArgs),
+    /// Show runs, workers and the cluster in a browser
+    Open(report::OpenArgs),
     /// List the workers
     Workers(WorkersArgs),
     /// Stop giving new tasks to a worker; running tasks finish

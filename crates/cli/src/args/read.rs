@@ -62,6 +62,9 @@ pub(crate) struct TasksArgs {
     /// Only tasks in this state: pending, leased (or running), suspect, ended
     #[arg(long, visible_alias = "status", value_name = "STATE", value_parser = json_words::parse_state)]
     pub(crate) state: Option<TaskState>,
+    /// Only tasks that failed with this cause
+    #[arg(long, value_name = "ID")]
+    pub(crate) cause: Option<String>,
     /// Only tasks whose names contain this text
     #[arg(long, value_name = "TEXT")]
     pub(crate) name: Option<String>,

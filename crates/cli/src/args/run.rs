@@ -166,6 +166,9 @@ pub(crate) struct ReportArgs {
     /// Write events to a file as they happen, one JSON object per line
     #[arg(long, value_name = "PATH", value_parser = path())]
     pub(crate) events: Option<PathBuf>,
+    /// Print every failure in full, even if an earlier one has the same cause
+    #[arg(long)]
+    pub(crate) all_failures: bool,
     /// Hide the progress line
     #[arg(long)]
     pub(crate) no_progress: bool,
@@ -245,6 +248,9 @@ pub(crate) struct RerunArgs {
     /// Only tasks that failed, timed out, crashed, were lost or were cancelled
     #[arg(long)]
     pub(crate) failed: bool,
+    /// Only tasks that failed with this cause
+    #[arg(long, value_name = "ID", conflicts_with = "failed")]
+    pub(crate) cause: Option<String>,
     /// Id of the new run
     #[arg(long, value_name = "ID", value_parser = run_id)]
     pub(crate) run_id: Option<String>,

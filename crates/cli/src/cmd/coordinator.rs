@@ -70,6 +70,7 @@ pub(crate) async fn coordinator(context: &Context, args: &CoordinatorArgs) -> Co
     let access = access.map_err(|error| Failure::cluster(error.to_string()))?;
     config.channels = Some(Arc::new(ToNodes(access)));
     config.guard = guard;
+    config.allowed_hosts = args.allow_host.iter().chain(&args.advertise).cloned().collect();
     config.tls = tls;
     let audit = Audit::open(&args.node_id, &place.data.audit());
     config.audit = Some(Arc::new(audit.map_err(|error| place.unusable(&error))?));

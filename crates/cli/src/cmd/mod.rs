@@ -21,11 +21,13 @@ mod logs;
 mod man;
 mod monitor;
 mod nodes;
+mod open;
 mod outputs;
 mod programs;
 mod pytest;
 mod quarantine;
 mod recover;
+mod report;
 mod reporting;
 mod rerun;
 mod resolve;
@@ -66,7 +68,8 @@ impl Context {
     /// Returns the commands for a run, as the user would have to type them.
     pub(crate) fn hints(&self, run_id: &str) -> Hints {
         let hints = Hints::new(run_id, self.global.data_dir.as_deref(), self.global.cluster.as_deref());
-        if self.global.cluster.is_some() { hints.with_access(&self.global.access) } else { hints }
+        let Some(endpoints) = &self.place.cluster else { return hints };
+        hints.with_access(&self.global.access).with_site(endpoints.site())
     }
 
     /// Returns true if the user requested `--output json`.
@@ -96,6 +99,8 @@ pub(crate) async fn run(cli: Cli) -> CommandResult {
         Command::Tasks(args) => tasks::tasks(&context, args).await,
         Command::Logs(args) => logs::logs(&context, &args).await,
         Command::Why(args) => why::why(&context, &args).await,
+        Command::Report(args) => Box::pin(report::report(&context, &args)).await,
+        Command::Open(args) => Box::pin(open::open(&context, &args)).await,
         Command::Bench(args) => Box::pin(bench::main(&args, context.json())).await,
         Command::Coordinator(args) => Box::pin(coordinator::coordinator(&context, &args)).await,
         Command::Worker(args) => Box::pin(worker::worker(&context, &args)).await,

@@ -38,7 +38,7 @@ impl Reporting {
         if context.json() {
             reports.add("standard output", Ndjson::on_stdout(run_id));
         } else {
-            let human = Human::on_stdout(context.screen, context.hints(run_id), fresh, !args.no_progress);
+            let human = Human::on_stdout(context.screen, context.hints(run_id), fresh, args);
             reports.add("standard output", human);
         }
         if let Some(path) = &args.events {
@@ -118,12 +118,12 @@ fn unwritable(option: &str, path: &Path, error: &std::io::Error) -> Failure {
     Failure::usage(format!("cannot write {option} {}: {error}", path.display()))
 }
 
-fn junit(path: &Path, run_id: &str) -> Result<(Junit, String), Failure> {
+pub(super) fn junit(path: &Path, run_id: &str) -> Result<(Junit, String), Failure> {
     let junit = Junit::create(path, run_id).map_err(|error| unwritable("--junit", path, &error))?;
     Ok((junit, path.display().to_string()))
 }
 
-async fn write_junit(context: &Context, mut junit: Junit, run: &RunSummary) -> Result<(), Failure> {
+pub(super) async fn write_junit(context: &Context, mut junit: Junit, run: &RunSummary) -> Result<(), Failure> {
     let mut reader = Reader::open(&context.place).await?;
     let with_specs = is_framework(run);
     let mut request = ListTasksRequest { run_id: run.run_id.clone(), with_specs, ..Default::default() };

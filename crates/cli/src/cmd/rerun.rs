@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use muster_proto::v1::{ListTasksRequest, OpenRun, TaskSpec, Verdict};
+use muster_report::cause::has_cause;
 
 use super::draft::{Draft, Goal};
 use super::launch::{Source, launch};
@@ -26,12 +27,21 @@ pub(crate) async fn rerun(context: &Context, args: &RerunArgs) -> CommandResult 
     if reader.find(&run_id).await?.is_some() {
         return Err(Failure::usage(format!("run {run_id} already exists; a rerun is a new run: use another --run-id")));
     }
-    let tasks = tasks_again(&mut reader, &before, args.failed).await?;
+    let tasks = tasks_again(&mut reader, &before, args).await?;
     drop(reader);
     if tasks.is_empty() {
-        return Err(Failure::nothing_selected(format!("nothing selected: every task of run {before} passed")));
+        return Err(Failure::nothing_selected(match &args.cause {
+            Some(id) => {
+                format!("nothing selected: run {before} has no cause {id:?}; `muster report {before}` lists them")
+            }
+            None => format!("nothing selected: every task of run {before} passed"),
+        }));
     }
-    let what = if args.failed { format!("rerun {before} --failed") } else { format!("rerun {before}") };
+    let what = match &args.cause {
+        Some(id) => format!("rerun {before} --cause {id}"),
+        None if args.failed => format!("rerun {before} --failed"),
+        None => format!("rerun {before}"),
+    };
     let mut options = run.options.clone().unwrap_or_default();
     options.description = what.clone();
     let headline = format!("{what} · {} of {} tasks", tasks.len(), run.ledger.unwrap_or_default().selected);
@@ -50,12 +60,12 @@ pub(crate) async fn rerun(context: &Context, args: &RerunArgs) -> CommandResult 
     Box::pin(launch(draft, source, rules)).await
 }
 
-async fn tasks_again(reader: &mut Reader, run_id: &str, failed: bool) -> Result<Vec<TaskSpec>, Failure> {
+async fn tasks_again(reader: &mut Reader, run_id: &str, args: &RerunArgs) -> Result<Vec<TaskSpec>, Failure> {
     let mut chosen = Vec::new();
     let request = ListTasksRequest { run_id: run_id.to_owned(), with_specs: true, ..Default::default() };
     reader
         .each_task(request, |row, spec| {
-            if !failed || !row.result().is_green() {
+            if !(args.failed && row.result().is_green()) && args.cause.as_ref().is_none_or(|id| has_cause(&row, id)) {
                 chosen.extend(spec.map(|spec| (row.index, spec)));
             }
             Ok(())

@@ -1,6 +1,7 @@
 //! `muster tasks [RUN]`.
 
 use muster_proto::v1::{ListRunsRequest, ListTasksRequest, TaskRow, TaskState};
+use muster_report::cause::has_cause;
 
 use super::{Context, resolve};
 use crate::args::TasksArgs;
@@ -30,7 +31,7 @@ pub(crate) async fn tasks(context: &Context, args: TasksArgs) -> CommandResult {
         (request.run_id, request.from_index) = (run_id, 0);
         loop {
             let page = reader.tasks(&request).await?;
-            for row in &page.rows {
+            for row in page.rows.iter().filter(|row| args.cause.as_ref().is_none_or(|id| has_cause(row, id))) {
                 match context.json() {
                     true => reader.put_json("task", TaskJson::new(&request.run_id, row))?,
                     false => rows.push(&request.run_id, row)?,

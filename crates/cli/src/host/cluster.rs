@@ -70,6 +70,11 @@ impl Endpoints {
         if self.access.tls().is_some() { "https" } else { "http" }
     }
 
+    /// Returns the URL of the coordinator that is asked first.
+    pub(crate) fn site(&self) -> String {
+        format!("{}://{}", self.scheme(), self.addresses[self.preferred.load(Ordering::Relaxed) % self.addresses.len()])
+    }
+
     /// Records that the last used coordinator did not complete a request. Returns true if another one is used next.
     /// Returns false for an overload, because then all coordinators are overloaded.
     pub(crate) fn refused(&self, error: &ClientError) -> bool {

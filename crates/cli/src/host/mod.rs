@@ -11,6 +11,7 @@ pub(crate) mod hosting;
 pub(crate) mod lock;
 pub(crate) mod offline;
 pub(crate) mod own_dir;
+pub(crate) mod pages;
 pub(crate) mod place;
 mod private_dir;
 pub(crate) mod project;

@@ -52,6 +52,10 @@ impl Offline {
         self.position.index
     }
 
+    pub(crate) fn into_state(self) -> State {
+        self.state
+    }
+
     pub(crate) fn get(&self, run_id: &str) -> Result<RunSummary, Failure> {
         query::get_run(&self.state, run_id).map_err(|error| failure(&error))
     }

@@ -26,7 +26,7 @@ pub(crate) fn block(row: &TaskRow, output: Option<&[u8]>, hints: &Hints, style: 
     text
 }
 
-fn title(row: &TaskRow, style: Style) -> String {
+pub(super) fn title(row: &TaskRow, style: Style) -> String {
     let word = row.result().word().to_uppercase().replace('_', " ");
     let counts = row.result() != TaskResult::Flaky && !(row.quarantined && row.result().is_failure());
     let painted = if counts { style.red(&word) } else { style.yellow(&word) };

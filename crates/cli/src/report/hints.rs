@@ -9,6 +9,8 @@ pub(crate) struct Hints {
     run_id: String,
     /// Options such as ` --data-dir X` that the user gave and must repeat.
     suffix: String,
+    /// URL of a coordinator, if the run is on a cluster.
+    site: Option<String>,
 }
 
 impl Hints {
@@ -17,13 +19,33 @@ impl Hints {
         let mut suffix =
             data_dir.map_or_else(String::new, |dir| format!(" --data-dir {}", quote(&dir.to_string_lossy())));
         suffix.extend(cluster.map(|cluster| format!(" --cluster {}", quote(cluster))));
-        Self { run_id: run_id.into(), suffix }
+        Self { run_id: run_id.into(), suffix, site: None }
     }
 
     /// Adds the options for access to the coordinators.
     pub(crate) fn with_access(mut self, access: &AccessArgs) -> Self {
         self.suffix.push_str(&access_flags(access));
         self
+    }
+
+    /// Adds the URL of a coordinator.
+    pub(crate) fn with_site(self, site: String) -> Self {
+        Self { site: Some(site), ..self }
+    }
+
+    /// Returns the address of the run's web page, if the run is on a cluster.
+    pub(crate) fn page(&self) -> Option<String> {
+        self.site.as_ref().map(|site| format!("{site}/#/runs/{}", self.run_id))
+    }
+
+    /// Returns the command that shows the run in a browser.
+    pub(crate) fn open(&self) -> String {
+        format!("muster open {}{}", self.run_id, self.suffix)
+    }
+
+    /// Returns `muster tasks` or `muster rerun` for the failures with one cause.
+    pub(crate) fn of_cause(&self, command: &str, cause: &str) -> String {
+        format!("muster {command} {} --cause {cause}{}", self.run_id, self.suffix)
     }
 
     /// Returns the run's id.

@@ -6,13 +6,15 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use muster_proto::v1::{Note, NoteKind, Progress, RunSummary, TaskResult, TaskRow};
+use muster_report::causes::Causes;
 
 use super::hints::Hints;
 use super::live::{self, Live, View};
 use super::plain::Pace;
 use super::sanitise::Colours;
 use super::tally::Tally;
-use super::{Event, Report, attempt, duration, failure, ledger, sanitise};
+use super::{Event, Report, attempt, duration, failure, ledger, sanitise, shared_causes};
+use crate::args::run::ReportArgs;
 use crate::limits::{COLUMNS_DEFAULT, NAME_COLUMNS_MAX, SLOWEST_MAX};
 use crate::style::Screen;
 
@@ -31,17 +33,19 @@ pub(crate) struct Human {
     pace: Pace,
     slowest: Vec<(u64, String)>,
     tally: Tally,
+    causes: Causes,
+    all_failures: bool,
     worker_was_lost: bool,
     /// True if the run repeats failed tasks. The report then explains why a failure was not repeated.
     repeats: bool,
 }
 
 impl Human {
-    /// Creates a report on standard output. It redraws a live region if the screen supports this and `progress` is
-    /// true.
-    pub(crate) fn on_stdout(screen: Screen, hints: Hints, fresh: bool, progress: bool) -> Self {
+    /// Creates a report on standard output. It redraws a live region if the screen supports this.
+    pub(crate) fn on_stdout(screen: Screen, hints: Hints, fresh: bool, args: &ReportArgs) -> Self {
         let mut human = Self::new(Box::new(io::stdout()), screen, hints, fresh);
-        human.live = (screen.live && progress).then(Live::on_stdout);
+        human.live = (screen.live && !args.no_progress).then(Live::on_stdout);
+        human.all_failures = args.all_failures;
         human
     }
 
@@ -58,6 +62,8 @@ impl Human {
             pace: Pace::default(),
             slowest: Vec::new(),
             tally: Tally::default(),
+            causes: Causes::default(),
+            all_failures: false,
             worker_was_lost: false,
             repeats: false,
         }
@@ -87,7 +93,9 @@ impl Human {
         self.remember_if_slow(row);
         self.tally.count(row);
         if attempt::is_shown(row.result()) {
-            let block = failure::block(row, output, &self.hints, self.screen.style);
+            let group = self.causes.add(row).filter(|_| !self.all_failures);
+            let repeated = group.and_then(|group| shared_causes::repeated(row, group, self.screen.style));
+            let block = repeated.unwrap_or_else(|| failure::block(row, output, &self.hints, self.screen.style));
             return self.put(&block);
         }
         Ok(())
@@ -190,7 +198,7 @@ impl Human {
         if let Some(live) = self.live.take() {
             live.clear();
         }
-        let text = self.end(run);
+        let text = shared_causes::summary(&self.causes, &self.hints, self.screen.style) + &self.end(run);
         self.put(&text)
     }
 
@@ -209,6 +217,7 @@ impl Human {
         }
         let forgiven = ledger.failures() - ledger.failures_that_count();
         if ledger.selected > ledger.passed + ledger.flaky + ledger.skipped + forgiven {
+            text.push_str(&format!("in a browser: {}\n", self.hints.open()));
             text.push_str(&format!("run the rest again: {}\n", style.bold(&self.hints.rerun())));
         }
         text

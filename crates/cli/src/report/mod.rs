@@ -3,13 +3,17 @@
 
 pub(crate) mod events;
 pub(crate) mod failure;
+pub(crate) mod file;
 pub(crate) mod hints;
 pub(crate) mod human;
 pub(crate) mod junit;
 pub(crate) mod ledger;
 pub(crate) mod live;
+pub(crate) mod markdown;
 pub(crate) mod ndjson;
 pub(crate) mod plain;
+pub(crate) mod rows;
+mod shared_causes;
 pub(crate) mod table;
 pub(crate) mod tally;
 pub(crate) mod text;

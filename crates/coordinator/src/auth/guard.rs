@@ -8,7 +8,7 @@
 use crate::auth::caller::Caller;
 
 use muster_identity::tokens::hash;
-use muster_identity::{CertificateRole, Holder, Role, TokenError, TokenFile, TokenRow};
+use muster_identity::{CertificateRole, Holder, Role, TokenError, TokenFile, TokenRow, session};
 use muster_proto::v1::Token;
 use tonic::Status;
 use tonic::codegen::http;
@@ -21,6 +21,13 @@ use crate::auth::tenant::Tenant;
 const CALLER: &str = "muster-caller";
 const AUTHORIZATION: &str = "authorization";
 const SCHEME: &str = "bearer ";
+/// Scheme under which the cookie of a browser is checked and forwarded.
+pub(crate) const SESSION: &str = "session ";
+
+/// Returns true for the headers that identify an admitted caller to other nodes.
+pub(crate) fn is_credential(header: &http::HeaderName) -> bool {
+    header == AUTHORIZATION || header == CALLER
+}
 
 /// Returns the name that a worker must send in its hello. It is the name in the certificate that this node, or the
 /// forwarding node, checked.
@@ -99,12 +106,27 @@ impl Guard {
         self.of_token(authorization, known).err().filter(|status| status.code() == tonic::Code::Unauthenticated)
     }
 
+    /// Returns the token of a session, if both are valid.
+    fn of_session(&self, given: &str, known: Known<'_>) -> Option<TokenRow> {
+        let prefix = session::hash_prefix(given)?;
+        // Signing in again reports a file that cannot be read.
+        let row = known(prefix).and_then(row_of).or_else(|| self.tokens.as_ref()?.by_hash_prefix(prefix).ok()?)?;
+        let now = std::time::UNIX_EPOCH.elapsed().ok()?.as_secs();
+        row.check().ok().filter(|row| session::is_valid(given, &row.sha256, now))
+    }
+
     fn of_token(
         &self,
         given: &http::HeaderValue,
         known: Known<'_>,
     ) -> Result<(String, Option<Role>, Option<Tenant>), Status> {
         let text = given.to_str().unwrap_or_default();
+        if let Some(session) = text.strip_prefix(SESSION) {
+            let row = self.of_session(session, known);
+            let row = row.ok_or_else(|| Status::unauthenticated("the session has ended: sign in again"))?;
+            let role = row.role.includes(Role::Read).then_some(Role::Read);
+            return Ok((format!("a session of the token {:?}", row.name), role, Some(Tenant::of_session(&row))));
+        }
         let is_bearer = text.get(..SCHEME.len()).is_some_and(|scheme| scheme.eq_ignore_ascii_case(SCHEME));
         let Some(token) = is_bearer.then(|| text[SCHEME.len()..].trim()) else {
             return Err(Status::unauthenticated("the authorization is not \"bearer TOKEN\""));

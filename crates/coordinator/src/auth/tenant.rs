@@ -32,6 +32,11 @@ impl Tenant {
         Self { name: row.owner().to_owned(), role: row.role, sees_all }
     }
 
+    /// Returns the tenant of a browser's session: it sees the runs of its token, but not their environment.
+    pub(crate) fn of_session(row: &TokenRow) -> Self {
+        Self { role: Role::Read, ..Self::of_token(row) }
+    }
+
     /// Returns true if the tenant may see the run. Runs without a tenant were created before callers were
     /// authenticated, so every tenant sees them.
     pub(crate) fn sees(&self, run: &Run) -> bool {

@@ -107,7 +107,7 @@ impl MainLoop {
     fn lead(&mut self, new: Leadership) {
         let before = std::mem::replace(&mut self.leadership, new.clone());
         self.shared.set_leadership(new.clone());
-        self.shared.counters.led(&new);
+        self.shared.counters.led(&new, self.shared.config.clock.wall_ms());
         if let Some(leader) = new.leader.as_ref().filter(|leader| leader.name != self.shared.node) {
             self.last_leader = Some(leader.name.clone());
         }

@@ -26,7 +26,7 @@ use crate::leader::worker_service::WorkersService;
 use crate::limits::{FORWARD_PAUSE_MS, FORWARD_WAIT_MS_MAX, REQUEST_MS_MAX};
 use crate::net::admission::Entry;
 use crate::net::forward::{self, Answerer, FRAME_HEADER_BYTES, Repeatable};
-use crate::pages::{self};
+use crate::net::http::HttpService;
 use crate::shared::Shared;
 use crate::stubs::blobs_server::BlobsServer;
 use crate::stubs::cluster_server::ClusterServer;
@@ -37,6 +37,7 @@ use crate::stubs::workers_server::WorkersServer;
 /// connections.
 struct Services {
     shared: Arc<Shared>,
+    http: Arc<HttpService>,
     runs: RunsServer<RunsService>,
     cluster: ClusterServer<ClusterService>,
     blobs: BlobsServer<BlobsService>,
@@ -51,6 +52,7 @@ impl Services {
         let blobs = BlobsServer::new(BlobsService::new(Arc::clone(shared)));
         Self {
             shared: Arc::clone(shared),
+            http: HttpService::new(shared),
             runs: runs.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
             workers: workers.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
             cluster: cluster.max_decoding_message_size(MESSAGE_BYTES_MAX),
@@ -89,9 +91,8 @@ impl Services {
 
     /// Answers the request on this node, or forwards it to the node that must answer.
     async fn answer(self: Arc<Self>, mut request: http::Request<Body>) -> http::Response<Body> {
-        // gRPC requests always use POST.
-        if request.method() == http::Method::GET {
-            return pages::answer(&self.shared, request).boxed().await.map(Body::new);
+        if HttpService::serves(&request) {
+            return self.http.answer(request).boxed().await.map(Body::new);
         }
         let Some(method) = methods::find(request.uri().path()) else {
             return Status::unimplemented(format!("muster has no method {:?} here", request.uri().path())).into_http();
@@ -196,6 +197,10 @@ pub(crate) struct GrpcService(Arc<Services>);
 impl GrpcService {
     pub(crate) fn new(shared: &Arc<Shared>) -> Self {
         Self(Arc::new(Services::new(shared)))
+    }
+
+    pub(crate) fn http(&self) -> Arc<HttpService> {
+        Arc::clone(&self.0.http)
     }
 }
 

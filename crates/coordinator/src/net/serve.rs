@@ -32,7 +32,7 @@ impl Coordinator {
         &self,
         accepted: ReceiverStream<io::Result<Accepted>>,
     ) -> impl Future<Output = Result<(), ServeError>> + Send + use<> {
-        let http1 = Http1::new(&self.shared);
+        let http1 = Http1::new(&self.shared, self.router.http());
         let here = accepted.map(|accepted| accepted.and_then(Accepted::moved_here));
         self.serve(here.filter_map(move |accepted| std::future::ready(http1.take(accepted))))
     }

@@ -2,6 +2,7 @@
 //! state ([`muster_core::State::totals`]). Those are the same on every node and after every restart. The values here
 //! start anew with the process.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -13,6 +14,18 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 use crate::consensus::Leadership;
 use crate::limits::{ENTRY_SECONDS_BUCKETS, ENTRY_SECONDS_MIN};
+
+/// Maximum number of leaders that are remembered.
+const ELECTED_MAX: usize = 50;
+
+/// A leader that this node has seen.
+#[derive(Clone, serde::Serialize, utoipa::ToSchema)]
+pub(crate) struct Elected {
+    node: String,
+    term: u64,
+    /// When this node learned of it.
+    since_ms: u64,
+}
 
 /// Counters of one coordinator. The main loop updates most of them.
 pub(crate) struct Counters {
@@ -26,7 +39,7 @@ pub(crate) struct Counters {
     /// Last entry at which the state matched that of other nodes, and the number of mismatches.
     pub(crate) compared_index: Gauge,
     pub(crate) states_differ: Counter,
-    last_leader: Mutex<Option<(u64, String)>>,
+    elected: Mutex<VecDeque<Elected>>,
     gauges: Mutex<Gauges>,
     turned_at: Mutex<Duration>,
 }
@@ -41,7 +54,7 @@ impl Counters {
             leaders: Counter::default(),
             compared_index: Gauge::default(),
             states_differ: Counter::default(),
-            last_leader: Mutex::default(),
+            elected: Mutex::default(),
             gauges: Mutex::default(),
             turned_at: Mutex::new(now),
         }
@@ -58,14 +71,20 @@ impl Counters {
         self.entry_seconds.observe(after.as_secs_f64());
     }
 
-    /// Counts the leader if its name or term is new. Does nothing if no leader is known.
-    pub(crate) fn led(&self, now: &Leadership) {
+    /// Records the leader if its name or term is new. Does nothing if no leader is known.
+    pub(crate) fn led(&self, now: &Leadership, wall_ms: u64) {
         let Some(leader) = &now.leader else { return };
-        let mut last = self.last_leader.lock();
-        if last.as_ref().is_none_or(|(term, name)| *term != now.term || *name != leader.name) {
-            *last = Some((now.term, leader.name.clone()));
+        let mut elected = self.elected.lock();
+        if elected.front().is_none_or(|last| last.term != now.term || last.node != leader.name) {
+            elected.push_front(Elected { node: leader.name.clone(), term: now.term, since_ms: wall_ms });
+            elected.truncate(ELECTED_MAX);
             self.leaders.inc();
         }
+    }
+
+    /// Returns the latest leaders, oldest first.
+    pub(crate) fn elected(&self) -> Vec<Elected> {
+        self.elected.lock().iter().rev().cloned().collect()
     }
 
     /// Returns the values from which the load level was last derived.

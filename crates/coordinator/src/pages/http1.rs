@@ -7,26 +7,31 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::response::Response;
+use futures::FutureExt;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tonic::body::Body;
 use tonic::codegen::http::Request;
 use tonic::transport::server::Connected;
 
-use crate::limits::{HTTP1_CONNECTION_MS_MAX, HTTP1_CONNECTIONS_MAX, HTTP1_HEAD_BYTES_MAX};
+use crate::limits::{HTTP1_CONNECTION_MS_MAX, HTTP1_CONNECTIONS_MAX, HTTP1_HEAD_BYTES_MAX, HTTP1_HEAD_MS_MAX};
+use crate::net::http::HttpService;
 use crate::net::listen::Accepted;
 use crate::net::places::{Place, Places};
 use crate::shared::Shared;
 
 /// Serves them.
 pub(crate) struct Http1 {
-    shared: Arc<Shared>,
+    http: Arc<HttpService>,
     places: Arc<Places>,
 }
 
 impl Http1 {
-    pub(crate) fn new(shared: &Arc<Shared>) -> Self {
-        Self { shared: Arc::clone(shared), places: Arc::clone(&shared.http1_connections) }
+    pub(crate) fn new(shared: &Shared, http: Arc<HttpService>) -> Self {
+        Self { http, places: Arc::clone(&shared.http1_connections) }
     }
 
     /// Serves the connection if it speaks HTTP/1.1, and returns it otherwise. Needs a runtime.
@@ -38,7 +43,7 @@ impl Http1 {
         let address = connection.connect_info().address.map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |from| from.ip());
         match self.places.take_from(address) {
             Some(place) => {
-                tokio::spawn(serve(Arc::clone(&self.shared), connection, place));
+                tokio::spawn(serve(Arc::clone(&self.http), connection, place));
             }
             None => tracing::warn!("{HTTP1_CONNECTIONS_MAX} HTTP/1.1 connections are open: dropped one more"),
         }
@@ -46,15 +51,24 @@ impl Http1 {
     }
 }
 
-async fn serve(shared: Arc<Shared>, connection: Accepted, _place: Place) {
+async fn serve(http: Arc<HttpService>, connection: Accepted, _place: Place) {
     let caller = connection.connect_info();
-    let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
+    let answer = |mut request: Request<Body>| {
         request.extensions_mut().insert(caller.clone());
-        let shared = Arc::clone(&shared);
-        async move { Ok::<_, Infallible>(super::answer(&shared, request).await) }
-    });
+        http.answer(request)
+    };
+    serve_connection(connection, answer).await;
+}
+
+/// Answers the one request of a connection. No path takes a body.
+pub(crate) async fn serve_connection<F: Future<Output = Response>>(
+    connection: impl AsyncRead + AsyncWrite + Unpin,
+    answer: impl Fn(Request<Body>) -> F,
+) {
+    let service = service_fn(|request: Request<_>| answer(request.map(|_| Body::empty())).map(Ok::<_, Infallible>));
     let mut http1 = Builder::new();
     http1.keep_alive(false).max_buf_size(HTTP1_HEAD_BYTES_MAX);
+    http1.timer(TokioTimer::new()).header_read_timeout(Duration::from_millis(HTTP1_HEAD_MS_MAX));
     let serving = http1.serve_connection(TokioIo::new(connection), service);
     match tokio::time::timeout(Duration::from_millis(HTTP1_CONNECTION_MS_MAX), serving).await {
         Ok(Ok(())) => {}

@@ -90,7 +90,7 @@ fn from_archive(
 }
 
 /// Returns the rows of these tasks. Reads each block of the archive once, whatever the order of the tasks.
-fn rows_at(
+pub(crate) fn rows_at(
     archive: &dyn ArchiveReader,
     run: &ArchivedRun,
     indices: &[u32],

@@ -26,7 +26,7 @@ pub fn list_tasks(state: &State, request: &ListTasksRequest) -> Result<Answer<Li
 }
 
 /// Filter for the requested tasks.
-struct Filter {
+pub(crate) struct Filter {
     state: TaskState,
     results: Vec<TaskResult>,
     name_contains: String,
@@ -34,7 +34,7 @@ struct Filter {
 }
 
 impl Filter {
-    fn new(request: &ListTasksRequest) -> Result<Self, QueryError> {
+    pub(crate) fn new(request: &ListTasksRequest) -> Result<Self, QueryError> {
         let unknown = |what: &str, number: i32| QueryError::Invalid(format!("there is no {what} number {number}"));
         let state = TaskState::try_from(request.state).map_err(|_| unknown("task state", request.state))?;
         let result = |number: &i32| TaskResult::try_from(*number).map_err(|_| unknown("task result", *number));
@@ -65,7 +65,7 @@ impl Filter {
         self.worker.is_empty() || row.lease_worker == self.worker || had_it()
     }
 
-    fn wants_row(&self, row: &TaskRow) -> bool {
+    pub(crate) fn wants_row(&self, row: &TaskRow) -> bool {
         self.wants_worker_of(row)
             && self.wants(
                 row.state(),

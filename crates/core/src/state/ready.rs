@@ -166,6 +166,11 @@ impl Ready {
         self.groups.get(&group).map(|group| group.tasks.iter())
     }
 
+    /// Returns the number of tasks.
+    pub(crate) fn count(&self) -> u64 {
+        self.single.count() + self.groups.values().map(|group| group.tasks.len() as u64).sum::<u64>()
+    }
+
     /// Returns the indices of all tasks.
     pub(crate) fn indices(&self) -> impl Iterator<Item = u32> + '_ {
         let grouped = self.groups.values().flat_map(|group| &group.tasks);

@@ -68,6 +68,11 @@ impl Indices {
 }
 
 impl Spans {
+    /// Returns the number of tasks.
+    pub(crate) fn count(&self) -> u64 {
+        self.classes.values().flat_map(|spans| &spans.0).map(|(first, last)| u64::from(last - first) + 1).sum()
+    }
+
     /// Adds a key. Returns `false` if it was already present.
     pub(crate) fn insert(&mut self, key: ReadyKey) -> bool {
         let (class, index) = split(key);

@@ -32,6 +32,7 @@ pub(crate) struct Settings {
     pub(crate) advertise: Option<String>,
     pub(crate) enable_redundancy: bool,
     pub(crate) peers: Vec<String>,
+    pub(crate) allow_host: Vec<String>,
     pub(crate) tokens: Option<PathBuf>,
     pub(crate) insecure: bool,
     pub(crate) timing: Timing,
@@ -52,6 +53,7 @@ struct NodeFile {
     advertise: Option<String>,
     enable_redundancy: Option<bool>,
     peers: Vec<String>,
+    allow_host: Vec<String>,
     tokens: Option<PathBuf>,
     insecure: Option<bool>,
     heartbeat_interval: Option<u64>,
@@ -66,8 +68,9 @@ struct NodeFile {
     tls_key: Option<PathBuf>,
 }
 
-const KEYS: [&str; 17] = [
+const KEYS: [&str; 18] = [
     "advertise",
+    "allow-host",
     "data-dir",
     "election-timeout-max",
     "election-timeout-min",
@@ -113,6 +116,7 @@ impl NodeFile {
             advertise: file.setting("advertise")?,
             enable_redundancy: file.boolean("enable-redundancy")?,
             peers: file.texts("peers")?.unwrap_or_default(),
+            allow_host: file.texts("allow-host")?.unwrap_or_default(),
             tokens: file.file("tokens")?,
             insecure: file.boolean("insecure")?,
             heartbeat_interval: ms("heartbeat-interval")?,
@@ -153,6 +157,7 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         advertise: args.advertise.clone().or(file.advertise),
         enable_redundancy: args.enable_redundancy.or(file.enable_redundancy).unwrap_or(false),
         peers: addresses(if args.peers.is_empty() { &file.peers } else { &args.peers }),
+        allow_host: addresses(if args.allow_host.is_empty() { &file.allow_host } else { &args.allow_host }),
         tokens: args.tokens.clone().or(file.tokens),
         insecure: args.insecure.or(file.insecure).unwrap_or(false),
         timing: Timing {

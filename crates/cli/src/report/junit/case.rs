@@ -61,6 +61,9 @@ pub(super) fn add_properties(case: &mut TestCase, row: &TaskRow) {
     case.add_property(("muster.index", row.index.to_string().as_str()));
     case.add_property(("muster.result", row.result().word()));
     case.add_property(("muster.attempts", row.attempts.len().to_string().as_str()));
+    if let Some(cause) = muster_report::cause::Cause::of(row) {
+        case.add_property(("muster.cause", cause.id.as_str()));
+    }
     if let Some(Quarantine { owner, until, .. }) = &row.quarantine {
         let text = sanitise::line(&format!("{owner}, until {until}")).into_owned();
         case.add_property(("muster.quarantined", xml(&text).as_str()));

@@ -1,0 +1,164 @@
+//! Groups the failures of a run by their causes.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+
+use muster_proto::v1::{TaskResult, TaskRow};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::cause::{self, Cause};
+use crate::limits::{CAUSE_EXAMPLES_MAX, CAUSE_OUTPUTS_BYTES_MAX, CAUSES_MAX};
+
+/// Failures with the same cause.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Cause)]
+pub struct Group {
+    /// The `cause` of its tasks.
+    pub id: String,
+    /// The exception, signal or error, in one line.
+    pub title: String,
+    /// `FILE:LINE`.
+    pub place: Option<String>,
+    /// Name of the pytest fixture that failed.
+    pub fixture: Option<String>,
+    /// Exceptions that led to the one in the title, oldest first.
+    pub chain: Vec<String>,
+    /// Result of all its tasks.
+    pub result: &'static str,
+    /// True if its tasks are quarantined.
+    pub quarantined: bool,
+    /// Number of its tasks.
+    pub count: u64,
+    /// The first few of them.
+    pub examples: Vec<Example>,
+    /// Beginning and end of the first example's output. Null if the run has too many causes to keep all outputs.
+    pub output: Option<String>,
+}
+
+/// A task of a cause.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Example {
+    /// Its index in the run.
+    pub index: u32,
+    /// Its name.
+    pub name: String,
+}
+
+/// The causes of a run.
+#[derive(Debug, Default)]
+pub struct Causes {
+    groups: HashMap<String, Group>,
+    ungrouped: u64,
+    output_bytes: usize,
+}
+
+/// The most important causes of a run.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Causes)]
+pub struct CausesJson<'a> {
+    /// Those that decide the verdict come first, each kind by falling count.
+    pub causes: Vec<&'a Group>,
+    /// Number of all causes.
+    pub total: usize,
+    /// Failures in no group, because the run has more than 10,000 causes.
+    pub ungrouped: u64,
+}
+
+impl Causes {
+    /// Counts a task, and returns its group if it is in one.
+    pub fn add(&mut self, row: &TaskRow) -> Option<&Group> {
+        let Cause { id, title, place, fixture, chain } = Cause::of(row)?;
+        if self.groups.len() >= CAUSES_MAX && !self.groups.contains_key(&id) {
+            self.ungrouped += 1;
+            return None;
+        }
+        let group = self.groups.entry(id.clone()).or_insert_with(|| {
+            let has_room = self.output_bytes < CAUSE_OUTPUTS_BYTES_MAX;
+            let output = has_room.then(|| cause::failed_report(row).map(cause::output).unwrap_or_default());
+            self.output_bytes += output.as_ref().map_or(0, String::len);
+            let (result, quarantined) = (row.result().word(), row.quarantined);
+            Group { id, title, place, fixture, chain, result, quarantined, count: 0, examples: Vec::new(), output }
+        });
+        group.count += 1;
+        if group.examples.len() < CAUSE_EXAMPLES_MAX {
+            group.examples.push(Example { index: row.index, name: row.name.clone() });
+        }
+        Some(group)
+    }
+
+    /// Returns the most important causes, `limit` at most.
+    pub fn first(&self, limit: usize) -> CausesJson<'_> {
+        let mut causes: Vec<&Group> = self.groups.values().collect();
+        let is_forgiven = |group: &Group| group.quarantined || group.result == TaskResult::Flaky.word();
+        causes.sort_by_key(|group| (is_forgiven(group), Reverse(group.count), group.examples[0].index));
+        causes.truncate(limit);
+        CausesJson { causes, total: self.groups.len(), ungrouped: self.ungrouped }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_proto::v1::{Attempt, AttemptReport, Outcome, TestDetail};
+
+    use super::*;
+
+    fn failure(message: &str, line: u32, output: &str) -> TaskRow {
+        let report = AttemptReport {
+            outcome: Outcome::Failed.into(),
+            exit_code: if line > 0 { -1 } else { 1 },
+            message: message.into(),
+            output_bytes: output.len() as u64,
+            output_head: output.to_owned().into(),
+            detail: (line > 0).then(|| TestDetail { file: "a.py".into(), line, ..Default::default() }),
+            ..Default::default()
+        };
+        let attempts = vec![Attempt { report: Some(report), ..Default::default() }];
+        TaskRow { name: "test_x".into(), result: TaskResult::Failed.into(), attempts, ..Default::default() }
+    }
+
+    fn counts(rows: &[TaskRow]) -> Vec<u64> {
+        let mut causes = Causes::default();
+        rows.iter().for_each(|row| _ = causes.add(row));
+        causes.first(usize::MAX).causes.iter().map(|group| group.count).collect()
+    }
+
+    #[test]
+    fn noise_does_not_split_a_cause() {
+        let one = failure("<Db at 0x7f4dc77a58c0> /tmp/pytest-of-a/pytest-3/test_a0/db after 0.12s", 5, "a");
+        let other = failure("<Db at 0x7f4dc77a59b0> /tmp/pytest-of-a/pytest-3/test_b0/db after 1.30s", 5, "b");
+        assert_eq!(counts(&[one, other]), [2]);
+    }
+
+    #[test]
+    fn value_place_and_chain_split_causes() {
+        let chained = "E   KeyError: 'url'\n\na.py:4: KeyError\n\nThe above exception was the direct cause\n";
+        let rows = [("2 == 1", 5, ""), ("3 == 1", 5, ""), ("2 == 1", 6, ""), ("2 == 1", 5, chained)];
+        assert_eq!(counts(&rows.map(|(message, line, output)| failure(message, line, output))), [1; 4]);
+    }
+
+    #[test]
+    fn commands_need_equal_output() {
+        assert_eq!(counts(&["a\nfailed", "b\nfailed", "a\nfailed"].map(|output| failure("", 0, output))), [2, 1]);
+    }
+
+    #[test]
+    fn compiler_error_is_one_cause() {
+        let rows = ["a", "b"].map(|file| failure("", 0, &format!("cc {file}.c\nx.h:3:1: error: no type\nstop")));
+        assert_eq!(counts(&rows), [2]);
+        assert_eq!(Cause::of(&rows[0]).unwrap().title, "x.h:3:1: error: no type");
+    }
+
+    #[test]
+    fn quarantined_failures_hide_no_others() {
+        let quarantined = TaskRow { quarantined: true, ..failure("x", 1, "") };
+        assert_eq!(counts(&[quarantined.clone(), quarantined, failure("x", 1, "")]), [1, 2]);
+    }
+
+    #[test]
+    fn causes_beyond_the_limit_are_counted() {
+        let mut causes = Causes::default();
+        (1..=CAUSES_MAX as u32 + 2).for_each(|line| _ = causes.add(&failure("x", line, "")));
+        assert_eq!((causes.first(0).total, causes.first(0).ungrouped), (CAUSES_MAX, 2));
+    }
+}
