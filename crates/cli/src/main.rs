@@ -15,6 +15,7 @@ mod report;
 mod signals;
 mod spawning;
 mod style;
+mod traces;
 mod workspace;
 
 use std::process::ExitCode;

@@ -24,6 +24,7 @@ pub mod schedule;
 pub mod snapshot;
 pub mod state;
 pub mod time;
+pub mod trace;
 pub mod view;
 
 pub use effect::{Applied, Effect, Refusal, Reply};

@@ -117,6 +117,7 @@ fn command(program: &Program, args: &[&str], alone: Option<&Item>) -> io::Result
     }
     if let Some(item) = alone {
         command.env("MUSTER_TASK", &item.item).env("MUSTER_METRICS", &item.metrics);
+        command.envs(item.traceparent.as_ref().map(|parent| ("TRACEPARENT", parent)));
     }
     command.envs(program.env.iter().map(|(key, value)| (key, value)));
     Ok(command)

@@ -44,10 +44,11 @@ impl<'a> Draft<'a> {
         context: &'a Context,
         hosting: &Hosting,
         reports: &'a ReportArgs,
-        open: OpenRun,
+        mut open: OpenRun,
         plan: Plan,
         goal: Goal,
     ) -> Self {
+        crate::traces::begin(open.options.get_or_insert_default());
         let pending = Some(PendingSession::new(context, hosting));
         Self { context, reports, open, goal, plan: Some(plan), pending, follow: None }
     }

@@ -131,6 +131,9 @@ impl<'a> Follow<'a> {
     pub(crate) async fn headline(&mut self, text: &str) {
         let slots = self.session.slots_now().await;
         self.reporting.reports.tell(Event::Headline(&format!("{text} · {slots} slots · run {}", self.run_id)));
+        if let Some(link) = self.context.hints(&self.run_id).page() {
+            self.reporting.reports.tell(Event::Headline(&link));
+        }
         ended::tell_of_others(&self.session, &self.run_id).await;
     }
 
@@ -179,6 +182,7 @@ impl<'a> Follow<'a> {
                 }
                 Box::pin(self.finish_on_workers(&run)).await;
                 let code = self.reporting.finish(self.context, &run).await;
+                crate::traces::export(&self.context.place, &self.run_id).await;
                 linger(&self.session, &self.interrupts, &self.run_id).await;
                 self.session.leave().await;
                 Ok(code)

@@ -187,6 +187,8 @@ class Runner:
         self.ending = self.undecided = self.attempt_failed = False
         if entry.get("metrics"):
             _environ["MUSTER_METRICS"] = entry["metrics"]
+        if entry.get("traceparent"):
+            _environ["TRACEPARENT"] = entry["traceparent"]
         self.connection.flush()
         self.item = test
         self.journal.begin(entry["item"])

@@ -72,6 +72,9 @@ pub struct Item {
     /// The runner may answer that the test must run elsewhere.
     #[serde(default, skip_serializing_if = "is_default")]
     pub others: bool,
+    /// Value of `TRACEPARENT` while the test runs alone.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub traceparent: Option<String>,
 }
 
 impl Item {

@@ -88,16 +88,21 @@ impl Keeper {
     pub(super) fn spawn(&mut self, slot: usize, start: &Start, again: bool) -> Result<Launched, Failure> {
         let fault = |error: io::Error, path: Bytes| Failure { error, path, environment: true };
         let own = self.own_env(slot, start).map_err(|error| fault(error, Bytes::from_static(b"the task's name")))?;
-        let gpus = self.gpu_variables(slot);
+        let mut overrides = self.gpu_variables(slot);
         let run = start.task.unwrap_or_default().run;
         let Some(context) = self.contexts.get_mut(&run).and_then(Option::as_mut) else {
             let text = Bytes::from(format!("the environment of run {} ({run})", start.run_id));
             return Err(fault(io::Error::from_raw_os_error(libc::EINVAL), text));
         };
+        overrides.extend(context.traceparent(start).map(|parent| (muster_core::trace::TRACEPARENT, Some(parent))));
         let scratch = &mut self.slots[slot].scratch;
         let path = Bytes::copy_from_slice(scratch.path().as_os_str().as_bytes());
         let output = scratch.open().map_err(|error| fault(error, path))?;
-        spawn(context, start, Means { own: own.into(), gpus, stdin: self.null.as_fd(), output, again, wait: false })
+        spawn(
+            context,
+            start,
+            Means { own: own.into(), overrides, stdin: self.null.as_fd(), output, again, wait: false },
+        )
     }
 
     /// Returns the variables that muster sets for each attempt.

@@ -10,6 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use muster_core::trace::Trace;
 use muster_proto::v1::{EnvVar, RunContext, Start};
 use rustix::fs::{Access, access};
 
@@ -35,6 +36,7 @@ const PATH_DEFAULT: &[u8] = b"/bin:/usr/bin";
 #[derive(Clone)]
 pub(crate) struct Context {
     told: RunContext,
+    trace: Option<Trace>,
     cwd: CString,
     env: SharedEnv,
     path: Option<Bytes>,
@@ -50,6 +52,7 @@ impl Context {
         let everywhere = path.as_deref().unwrap_or(PATH_DEFAULT).split(is_colon).all(|dir| dir.starts_with(b"/"));
         Ok(Self {
             told: run.clone(),
+            trace: Trace::of(&run.env),
             cwd: c_string(&run.cwd[..])?,
             env: SharedEnv::new(env),
             path,
@@ -60,6 +63,11 @@ impl Context {
     /// Returns the context as the worker sent it.
     pub(crate) fn told(&self) -> &RunContext {
         &self.told
+    }
+
+    /// Returns the attempt's `TRACEPARENT`, if the run is traced.
+    pub(crate) fn traceparent(&self, start: &Start) -> Option<String> {
+        self.trace.map(|trace| trace.traceparent(trace.span(start.task.unwrap_or_default().index, start.attempt)))
     }
 
     /// Returns the program to execute. Remembered paths are used again, as a shell does. `again` is true if a
@@ -112,9 +120,9 @@ pub(crate) struct Failure {
 pub(crate) struct Means<'a> {
     /// Values of the reserved variables, as `key=value`.
     pub(crate) own: Vec<CString>,
-    /// Variables for the GPUs that the process has to itself. They override the run and the task. A variable without a
+    /// Variables for the process's own GPUs and trace. They override the run and the task. A variable without a
     /// value is unset.
-    pub(crate) gpus: Vec<(&'static str, Option<String>)>,
+    pub(crate) overrides: Vec<(&'static str, Option<String>)>,
     pub(crate) stdin: BorrowedFd<'a>,
     pub(crate) output: BorrowedFd<'a>,
     /// True if the remembered paths of programs have proved wrong.
@@ -127,13 +135,13 @@ pub(crate) struct Means<'a> {
 pub(crate) fn spawn(context: &mut Context, start: &Start, means: Means<'_>) -> Result<Launched, Failure> {
     let name = start.argv.first().cloned().unwrap_or_default();
     let fail = |error| Failure { error, path: name.clone(), environment: false };
-    let decided = |key: &[u8]| means.gpus.iter().any(|(name, _)| name.as_bytes() == key);
+    let decided = |key: &[u8]| means.overrides.iter().any(|(name, _)| name.as_bytes() == key);
     let mut env = added_env(start, decided).map_err(fail)?;
     let cwd = directory(context, start).map_err(fail)?;
     let argv = start.argv.iter().map(|arg| c_string(&arg[..])).collect::<io::Result<Vec<_>>>().map_err(fail)?;
     let program = context.program(start, &name, &cwd, means.again).map_err(|error| blame(error, &name, &cwd))?;
     env.extend(means.own);
-    for (name, value) in &means.gpus {
+    for (name, value) in &means.overrides {
         env.extend(value.as_ref().map(|value| c_string(format!("{name}={value}"))).transpose().map_err(fail)?);
     }
     let launch = Launch {

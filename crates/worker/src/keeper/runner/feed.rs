@@ -144,7 +144,8 @@ impl Keeper {
             .zip(paths)
             .map(|(start, (output, metrics))| {
                 let in_order = self.runners.doubtful.contains(&(run, start.token));
-                Item { token: start.token, item: start.item.clone(), output, metrics, in_order, others }
+                let traceparent = self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start));
+                Item { token: start.token, item: start.item.clone(), output, metrics, in_order, others, traceparent }
             })
             .collect();
         let alone = runner.isolated || program.is_some_and(|program| program.alone);

@@ -135,7 +135,7 @@ impl Keeper {
         let start = Start { argv: spec.argv.clone(), env: spec.env.clone(), ..Default::default() };
         let (stdin, output) = (self.null.as_fd(), output.as_fd());
         let launch = |context: &mut Context, again| {
-            let means = Means { own: own.clone(), gpus: gpus.clone(), stdin, output, again, wait: true };
+            let means = Means { own: own.clone(), overrides: gpus.clone(), stdin, output, again, wait: true };
             spawn(context, &start, means)?.begun().map_err(|error| failed(Some(context), &start, error))
         };
         launch(context, false).or_else(|_| launch(context, true)).map_err(|failure| {
