@@ -17,6 +17,9 @@ export type Row = [
 ];
 export type Loaded<T> = { data?: Answer<T>; error?: string };
 
+/** Returns the milliseconds until an answer is loaded again, or null for never. */
+export type Pace<T> = (data: T) => number | null;
+
 export const POLL_MS = 2000;
 const ANSWER_MS_MAX = 30_000;
 
@@ -67,12 +70,13 @@ export function poll(step: (signal: AbortSignal) => Promise<number | null>, fail
 }
 
 /** Loads a path, and again and again while `live`. A new `version` loads it at once. */
-export function useApi<T>(path: string, live: boolean, version: unknown = null): Loaded<T> {
+export function useApi<T>(path: string, live: boolean | Pace<T>, version: unknown = null): Loaded<T> {
   const [state, setState] = useState<Loaded<T>>({});
   useEffect(() => {
     const step = async (signal: AbortSignal): Promise<number | null> => {
       const data = await get<T>(path, signal);
       setState({ data });
+      if (typeof live === "function") return live(data);
       return live || data.stale_as_of !== undefined ? POLL_MS : null;
     };
     return poll(step, (error) => setState((before) => ({ ...before, error })));

@@ -29,3 +29,6 @@ export function command(args: string[], addresses: string[] = []): string {
   const cluster = addresses.length > 0 ? ["--cluster", addresses.join(",")] : [];
   return ["muster", ...args, ...cluster].map(quote).join(" ");
 }
+
+/** Returns a project's name without the hash that tells equal names apart. */
+export const projectName = (project: string): string => visible(project.replace(/-[0-9a-f]{16}$/, ""));

@@ -25,7 +25,8 @@ after(async () => {
 test("a broken fixture is one cause everywhere", async () => {
   const terminal = await project.run("run --python PYTHON --run-id shop", 1);
   await project.run("report shop --html r.html --markdown r.md --junit r.xml --json r.json --csv r.csv");
-  const { causes, tasks } = JSON.parse(read("r.json"));
+  const { causes, tasks, ends } = JSON.parse(read("r.json"));
+  assert.deepEqual(ends, []);
   assert.deepEqual(
     causes.map(({ count, fixture }) => [count, fixture]),
     [
@@ -93,6 +94,23 @@ test("muster open follows runs that come and go", async () => {
   await shows(page, /^second$/);
   const [response] = await once(http.get(link, { headers: { host: "other.test" } }), "response");
   assert.equal(response.resume().statusCode, 403);
+});
+
+test("a failure after the last test is not green", async () => {
+  project.write("limit.py", "def pytest_sessionfinish(session):\n    session.exitstatus = 1\n");
+  await project.run("run --python PYTHON --run-id limit -- -p limit test_prices.py::test_tax[0]", 1, {
+    PYTHONPATH: ".",
+  });
+  assert.match(
+    await project.run("report --html limit.html --markdown /dev/stdout"),
+    /`limit`: failed.*after its last test/s,
+  );
+  const server = project.start("open limit");
+  for (const url of [`file://${project.dir}/limit.html`, await until(() => server.text.match(/http:\S+/)?.[0])]) {
+    const page = await open(browser, url);
+    await shows(page, "Exit code 1: pytest failed");
+    await page.close();
+  }
 });
 
 for (const [bench, options, title] of [

@@ -149,6 +149,10 @@ test("cursors give the tasks of --output json, each once", async () => {
   );
 });
 
+test("the end of pytest is read from the workers", async () => {
+  assert.deepEqual(await api("runs/nightly/ends"), { ends: [] });
+});
+
 test("ranges of an output split no character", async () => {
   const texts = [];
   for (let part = { next: 0, more: true }; part.more; texts.push(part.text)) {

@@ -5,6 +5,7 @@
 mod app;
 mod cache;
 mod cluster;
+mod ends;
 mod events;
 mod guards;
 mod health;

@@ -4,6 +4,7 @@ pub mod attempt;
 pub mod cause;
 pub mod causes;
 pub mod duration;
+pub mod ends;
 pub mod json;
 pub mod json_words;
 pub mod limits;

@@ -58,6 +58,8 @@ pub struct Timeline {
     lanes: Vec<Lane>,
     /// Number of slots that are left out.
     more_lanes: usize,
+    /// All workers that began an attempt.
+    pub workers: Vec<String>,
 }
 
 /// Attempts of a run, by worker.
@@ -101,10 +103,11 @@ impl Attempts {
         let start = spans().map(|span| span.from_ms).fold(opened_ms, u64::min);
         let end = spans().map(|span| span.to_ms).fold(ended_ms.max(start), u64::max);
         let part = ((end - start) / TIMELINE_PARTS).max(2);
-        let mut timeline = Timeline { length_ms: end - start, lanes: Vec::new(), more_lanes: 0 };
+        let mut timeline = Timeline { length_ms: end - start, lanes: Vec::new(), more_lanes: 0, workers: Vec::new() };
         for (name, mut worker) in std::mem::take(&mut self.workers) {
             worker.spans.sort_unstable_by_key(|span| (span.from_ms, span.to_ms));
             let Some(first) = worker.spans.first().map(|span| span.from_ms) else { continue };
+            timeline.workers.push(name.clone());
             let last = worker.spans.iter().map(|span| span.to_ms).max().unwrap_or(first);
             let lost_at = if worker.was_lost && last <= self.last_start_ms { last } else { end };
             for lane in lanes(&worker.spans, part) {

@@ -18,7 +18,10 @@ export type BenchReport = { bench: string; environment: Record<string, unknown>;
 const rounded = (value: number): string => number(Number(value.toPrecision(3)));
 
 export function BenchPage({ report }: { report: BenchReport }): VNode {
-  const facts = Object.entries(report.environment).map(([name, value]) => [words(name), String(value)]);
+  const facts = Object.entries(report.environment).map(([name, value]) => [
+    words(name.replace(/_mib$/, " (MiB)").replace(/_us$/, " (µs)")),
+    String(value),
+  ]);
   return (
     <>
       <Title text={`muster bench ${report.bench}`} />

@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { type Api, health, useApi } from "../api";
-import { count, date, duration, number } from "../format";
+import { command, count, date, duration, number } from "../format";
 import { Await, Command, Facts, Mark, Table, Title } from "../parts/basics";
 
 export function ClusterPage(): VNode {
@@ -31,6 +31,7 @@ function majority(spare: number): string {
 function Cluster({ all, now }: { all: Api["Nodes"]; now: Api["Health"] }): VNode {
   const { nodes, quorum, spare, leaders } = all;
   const last = Math.max(...nodes.map((node) => node.last_log ?? 0));
+  const lost = nodes.filter((node) => !node.reachable).map((node) => node.id);
   const terms = leaders.map((leader, at) => ({ ...leader, until: leaders[at + 1]?.since_ms }));
   return (
     <>
@@ -75,11 +76,13 @@ function Cluster({ all, now }: { all: Api["Nodes"]; now: Api["Health"] }): VNode
       />
       <h2>Repair</h2>
       <p>This shows what is wrong and how to repair it, and changes nothing. The file lists your coordinators.</p>
-      <Command text="muster recover plan --config recover.toml" />
+      <Command text="muster recover plan --config cluster.json" />
       {spare < 0 && (
         <p>
-          If the others are lost for good, stop this node and type on its machine:{" "}
-          <Command text="muster recover alone --config recover.toml" />
+          If the others are lost for good, stop this node and type this with its data directory:{" "}
+          <Command
+            text={command(["recover", "alone", "--config", "cluster.json", "--data-dir", "DIR", "--lost", lost.join()])}
+          />
         </p>
       )}
     </>

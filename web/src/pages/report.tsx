@@ -12,6 +12,7 @@ export type RunReport = {
   run: Api["Run"];
   causes: Api["Causes"];
   timeline: Api["Timeline"];
+  ends: Api["BadEnd"][];
   rows: Row[];
   addresses: string[];
 };
@@ -22,7 +23,7 @@ export function ReportPage({ report }: { report: RunReport }): VNode {
   const source = useMemo(() => sourceOf(rows), [rows]);
   return (
     <>
-      <Summary run={run} />
+      <Summary run={run} ends={report.ends} />
       <Causes
         causes={{ ...causes, causes: causes.causes.slice(0, limit) }}
         run={run}

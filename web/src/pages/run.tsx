@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useCallback, useEffect, useState } from "preact/hooks";
-import { type Api, get, health, POLL_MS, type Row, useApi } from "../api";
+import { type Api, get, health, type Pace, POLL_MS, type Row, useApi } from "../api";
 import { Await } from "../parts/basics";
 import { CAUSES_STEP, Causes } from "../parts/causes";
 import { Summary } from "../parts/summary";
@@ -24,7 +24,14 @@ function Run({ first }: { first: Api["Run"] }): VNode {
     live && failed + timed_out + crashed + infra + flaky > 0,
     live,
   );
-  const timeline = useApi<Api["Timeline"]>(`runs/${id}/timeline`, live);
+  const timeline = useApi<Api["Timeline"]>(`runs/${id}/timeline`, live && bySize);
+  // pytest may still be writing its reports.
+  const whileUnknown = useCallback<Pace<Api["Ends"]>>(
+    ({ ends }) =>
+      ends.some((end) => !end.failed) ? POLL_MS + Math.min(Math.abs(Date.now() - (run.ended_ms ?? 0)), 600_000) : null,
+    [run.ended_ms],
+  );
+  const ends = useApi(`runs/${id}/ends`, whileUnknown);
   const link = useCallback((index: number) => taskLink(id, index), [id]);
   const source = useCallback<RowSource>(
     async (query, offset, limit, signal) => {
@@ -36,7 +43,8 @@ function Run({ first }: { first: Api["Run"] }): VNode {
   const addresses = health.value.data?.addresses;
   return (
     <>
-      <Summary run={run} />
+      <Summary run={run} ends={ends.data?.ends ?? []} />
+      <Await of={ends}>{() => null}</Await>
       <Await of={causes}>
         {(all) => <Causes causes={all} run={run} link={link} addresses={addresses} more={() => setLimit(limit * 3)} />}
       </Await>
@@ -46,6 +54,9 @@ function Run({ first }: { first: Api["Run"] }): VNode {
     </>
   );
 }
+
+/** A large timeline costs the server more, and changes less to the eye. */
+const bySize: Pace<Api["Timeline"]> = ({ lanes }) => lanes.reduce((ms, lane) => ms + 4 * lane.segments.length, POLL_MS);
 
 function rowOf(task: Api["Task"]): Row {
   const last = task.attempts.at(-1);

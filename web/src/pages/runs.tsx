@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { type Api, useApi } from "../api";
-import { date, visible } from "../format";
+import { date, projectName, visible } from "../format";
 import { Await, Mark, Table, Title } from "../parts/basics";
 import { Terms, took, verdict } from "../parts/summary";
 import { param, runLink } from "../route";
@@ -37,7 +37,7 @@ export function RunTable({ runs, empty }: { runs: Api["Run"][]; empty: string })
         What: (run) => (
           <>
             {visible(run.description)}
-            <small>{visible(run.project)}</small>
+            <small>{projectName(run.project)}</small>
           </>
         ),
         Started: (run) => date(run.opened_ms),

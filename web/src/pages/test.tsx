@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { type Api, useApi } from "../api";
-import { date, duration, visible } from "../format";
+import { date, duration, projectName, visible } from "../format";
 import { Await, Mark, Table, Title } from "../parts/basics";
 import { historyPath, Outcomes } from "../parts/outcomes";
 import { Plot } from "../parts/plot";
@@ -12,7 +12,7 @@ export function TestPage({ project, name }: { project: string; name: string }): 
   const history = useApi<Api["History"]>(historyPath(project, name, 100), false);
   return (
     <>
-      <p class="quiet">Test of {visible(project)}</p>
+      <p class="quiet">Test of {projectName(project)}</p>
       <Title text={name} />
       <Await of={history}>{(data) => <History history={data} />}</Await>
     </>

@@ -105,7 +105,7 @@ type TableProps<T> = { rows: T[]; empty: string; columns: Record<string, (row: T
 /** A table whose rows become cards on a phone. */
 export function Table<T>({ rows, empty, columns }: TableProps<T>): VNode {
   if (rows.length === 0) return <p class="quiet">{empty}</p>;
-  const all = Object.entries(columns);
+  const all = Object.entries(columns).filter(([, cell]) => rows.some(cell));
   return (
     <table class="table">
       <thead>

@@ -37,6 +37,7 @@ export function Causes({
 
 function Cause({ cause, open, run, addresses, link }: Context & { cause: Api["Cause"]; open: boolean }): VNode {
   const facts = [
+    cause.count === 1 && visible(cause.examples[0]?.name ?? ""),
     cause.place,
     cause.fixture && `fixture ${cause.fixture}`,
     ...cause.chain.map((error) => `after ${error}`),
@@ -50,7 +51,7 @@ function Cause({ cause, open, run, addresses, link }: Context & { cause: Api["Ca
     <details class={`card cause edge-${toneOf(cause.result)}`} open={open}>
       <summary>
         <Mark word={cause.result} before={number(cause.count)} /> <code>{cause.title}</code>
-        <small>{facts.filter(Boolean).join(" · ") || visible(cause.examples[0]?.name ?? "")}</small>
+        <small>{facts.filter(Boolean).join(" · ")}</small>
       </summary>
       <ul>
         {cause.examples.map(({ index, name }) => (

@@ -2,8 +2,8 @@
 
 import type { VNode } from "preact";
 import type { Api } from "../api";
-import { count, date, duration, number, visible, words } from "../format";
-import { Facts, Mark, Title, toneOf } from "./basics";
+import { count, date, duration, number, projectName, visible, words } from "../format";
+import { Facts, Tail, Title, toneOf } from "./basics";
 
 export const RESULTS = ["passed", "flaky", "skipped", "failed", "timed_out", "crashed", "infra", "cancelled"] as const;
 const TERMS = [...RESULTS, "leased", "suspect", "pending"] as const;
@@ -27,18 +27,25 @@ export function Terms({ ledger }: { ledger: Api["Ledger"] }): VNode {
       {terms.map((term, at) => (
         <span key={term}>
           {at > 0 && " + "}
-          <Mark word={term} before={number(ledger[term])} />
+          <span class={`mark ${toneOf(term)}`}>
+            {number(ledger[term])} {words(term)}
+          </span>
         </span>
       ))}
     </>
   );
 }
 
-export function Summary({ run }: { run: Api["Run"] }): VNode {
-  const { ledger, exit_code } = run;
+function exitCode({ exit_code, verdict }: Api["Run"]): string {
+  return exit_code == null ? "The run has not ended." : `Exit code ${exit_code}: ${EXIT_CODES[exit_code] ?? verdict}.`;
+}
+
+export function Summary({ run, ends }: { run: Api["Run"]; ends: Api["BadEnd"][] }): VNode {
+  const { ledger } = run;
+  const end = ends.find(({ failed }) => failed) ?? ends[0];
   return (
     <>
-      <Title text={`Run ${run.run}`} word={verdict(run)} />
+      <Title text={`Run ${run.run}`} word={end?.failed ? "failed" : verdict(run)} />
       <div class="card">
         <p class="equation">
           {number(ledger.selected)} selected = <Terms ledger={ledger} />
@@ -49,17 +56,16 @@ export function Summary({ run }: { run: Api["Run"] }): VNode {
           )}
         </div>
         <p>
-          {exit_code == null
-            ? "The run has not ended."
-            : `Exit code ${exit_code}: ${EXIT_CODES[exit_code] ?? run.verdict}.`}
+          {end?.failed ? "Exit code 1:" : exitCode(run)} {end?.text}
           {run.cancel_reason && ` It was stopped early (${words(run.cancel_reason)}).`}
           {ledger.quarantined &&
             ` Quarantined: ${count(ledger.quarantined.selected, "task")}, whose failures do not count.`}
         </p>
+        {end?.printed && <Tail label="End of pytest">{end.printed}</Tail>}
         <Facts
           of={{
             What: visible(run.description),
-            Project: visible(run.project),
+            Project: projectName(run.project),
             Started: date(run.opened_ms),
             Took: took(run),
             "Test time": duration(run.task_time_us),

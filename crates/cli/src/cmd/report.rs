@@ -3,14 +3,15 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use muster_proto::v1::{ListTasksRequest, RunSummary};
+use muster_proto::v1::{ListTasksRequest, RunSummary, Verdict};
 use muster_report::causes::{Causes, CausesJson};
+use muster_report::ends::{self, BadEnd};
 use muster_report::json::{RunJson, TaskJson, write_line};
 use muster_report::page;
 use muster_report::timeline::{Attempts, Timeline};
 use serde::Serialize;
 
-use super::{Context, reporting, resolve};
+use super::{Context, outputs, reporting, resolve};
 use crate::args::report::WriteReportArgs;
 use crate::exit_code::{CommandResult, Failure, OK};
 use crate::host::Reader;
@@ -25,6 +26,7 @@ struct JsonReport<'a> {
     run: RunJson<'a>,
     #[serde(flatten)]
     causes: CausesJson<'a>,
+    ends: &'a [BadEnd],
     tasks: Vec<TaskJson<'a>>,
 }
 
@@ -33,6 +35,7 @@ struct JsonReport<'a> {
 struct PageData<'a> {
     run: RunJson<'a>,
     causes: CausesJson<'a>,
+    ends: &'a [BadEnd],
     timeline: Timeline,
     rows: &'a [Row],
     addresses: &'a [String],
@@ -46,7 +49,7 @@ pub(crate) async fn report(context: &Context, args: &WriteReportArgs) -> Command
     }
     let mut reader = Reader::open(&context.place).await?;
     let run_id = resolve::run_id(context, &mut reader, &args.run).await?;
-    let run = reader.get(&run_id).await?;
+    let mut run = reader.get(&run_id).await?;
     let prints_json = paths.is_empty() && context.json();
     let (mut causes, mut attempts, mut rows, mut tasks) =
         (Causes::default(), Attempts::default(), Vec::new(), Vec::new());
@@ -59,10 +62,15 @@ pub(crate) async fn report(context: &Context, args: &WriteReportArgs) -> Command
         Ok(())
     };
     reader.each_task(request, collect).await?;
+    let timeline = attempts.timeline(run.opened_wall_ms, run.ended_wall_ms);
+    let ends = &bad_ends(&mut reader, &run, &timeline.workers).await;
+    if ends.iter().any(|end| end.failed) {
+        run.set_verdict(Verdict::Failed);
+    }
 
     let tasks = tasks.iter().map(|row| TaskJson::new(&run_id, row)).collect();
-    let json = JsonReport { run: RunJson::from(&run), causes: causes.first(usize::MAX), tasks };
-    let summary = markdown::summary(&run, &causes, &context.hints(&run_id));
+    let json = JsonReport { run: RunJson::from(&run), causes: causes.first(usize::MAX), ends, tasks };
+    let summary = markdown::summary(&run, &causes, ends, &context.hints(&run_id));
     if paths.is_empty() {
         if prints_json { out::put_json("report", &json)? } else { out::put(&summary)? }
     }
@@ -70,9 +78,8 @@ pub(crate) async fn report(context: &Context, args: &WriteReportArgs) -> Command
     write("--json", args.json.as_deref(), &run, |mut file| write_line(&mut file, "report", &json))?;
     write("--csv", args.csv.as_deref(), &run, |file| rows::write_csv(file, &rows))?;
     write("--html", args.html.as_deref(), &run, |file| {
-        let timeline = attempts.timeline(run.opened_wall_ms, run.ended_wall_ms);
         let addresses = context.place.cluster.as_ref().map(|endpoints| endpoints.addresses()).unwrap_or_default();
-        let data = PageData { run: json.run, causes: json.causes, timeline, rows: &rows, addresses };
+        let data = PageData { run: json.run, causes: json.causes, ends, timeline, rows: &rows, addresses };
         file.write_all(page::with_data(&data)?.as_bytes())
     })?;
     if let Some(path) = &args.junit {
@@ -80,6 +87,14 @@ pub(crate) async fn report(context: &Context, args: &WriteReportArgs) -> Command
         written.map_err(|why| Failure::incomplete(format!("cannot write --junit {}: {why}", path.display())))?;
     }
     Ok(OK)
+}
+
+async fn bad_ends(reader: &mut Reader, run: &RunSummary, workers: &[String]) -> Vec<BadEnd> {
+    let mut bad = Vec::new();
+    for worker in workers.iter().filter(|_| ends::matter_for(run)) {
+        bad.extend(BadEnd::of(worker, outputs::read(reader, ends::request(&run.run_id, worker)).await.as_deref()));
+    }
+    bad
 }
 
 fn write(

@@ -2,6 +2,7 @@
 
 use muster_proto::v1::RunSummary;
 use muster_report::causes::{Causes, Group};
+use muster_report::ends::BadEnd;
 use muster_report::sanitise;
 
 use super::hints::Hints;
@@ -15,11 +16,13 @@ const CAUSES_BYTES_MAX: usize = 60_000;
 const OUTPUT_BYTES_MAX: usize = 3_000;
 
 /// Returns the summary.
-pub(crate) fn summary(run: &RunSummary, causes: &Causes, hints: &Hints) -> String {
+pub(crate) fn summary(run: &RunSummary, causes: &Causes, ends: &[BadEnd], hints: &Hints) -> String {
     let (ledger, plain) = (run.ledger.unwrap_or_default(), Style { colour: false });
     let mut text = format!("## Run {}: {}\n\n", code(&run.run_id), ledger::verdict(run, plain));
     text += &format!("{}\n{}", ledger::equation(&ledger, plain), ledger::quarantined(&ledger, plain));
     text.extend(hints.page().map(|link| format!("\n<{link}>\n")));
+    let worst = ends.iter().max_by_key(|end| end.failed);
+    text.extend(worst.map(|end| format!("\n{}\n{}", code(&end.text), folded(&end.printed))));
     let all = causes.first(usize::MAX);
     for (shown, group) in all.causes.iter().enumerate() {
         let section = section(group, hints);
@@ -42,14 +45,16 @@ fn section(group: &Group, hints: &Hints) -> String {
     if more > 0 {
         text += &format!("- and {} more\n", thousands(more));
     }
-    if let Some(output) = group.output.as_deref().filter(|output| !output.is_empty()) {
-        let start = (output.len().saturating_sub(OUTPUT_BYTES_MAX)..).find(|at| output.is_char_boundary(*at));
-        let end = &output[start.unwrap_or(0)..];
-        let fence = ticks(end) + "``";
-        text +=
-            &format!("\n<details><summary>End of the output</summary>\n\n{fence}text\n{end}{fence}\n\n</details>\n");
-    }
+    text.extend(group.output.as_deref().map(folded));
     text + &format!("\nRun again: {}\n", code(&hints.of_cause("rerun", &group.id)))
+}
+
+/// Returns the end of an output as a block that opens on a click.
+fn folded(output: &str) -> String {
+    let start = (output.len().saturating_sub(OUTPUT_BYTES_MAX)..output.len()).find(|at| output.is_char_boundary(*at));
+    let Some(end) = start.map(|start| &output[start..]) else { return String::new() };
+    let fence = ticks(end) + "``";
+    format!("\n<details><summary>End of the output</summary>\n\n{fence}text\n{end}{fence}\n\n</details>\n")
 }
 
 fn code(text: &str) -> String {

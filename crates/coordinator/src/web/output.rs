@@ -1,7 +1,8 @@
 //! Ranges of an attempt's output. Only the leader can ask the worker for them.
 
 use futures::StreamExt;
-use muster_proto::v1::OutputRequest;
+use futures::stream::BoxStream;
+use muster_proto::v1::{OutputChunk, OutputRequest};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -51,10 +52,7 @@ pub(super) async fn output(visitor: Visitor, path: Segments<(String, u32)>, quer
     // The state is read first: an attempt that had ended by then can write no more.
     let file = shared.resolve(shared.read(|state| query::output_file(state, &shared.config.data, &request))?).await?;
     let request = OutputRequest { attempt: file.attempt, ..request };
-    let mut chunks = match visitor.leader()? {
-        None => api::read_output::call(shared, request, visitor.sight()).await?.boxed(),
-        Some(mut leader) => leader.output(visitor.request(request)).await?.into_inner().boxed(),
-    };
+    let mut chunks = chunks(&visitor, request).await?;
     let mut bytes = Vec::new();
     let more = loop {
         match chunks.next().await.unwrap_or_else(|| Err(tonic::Status::unavailable("the output broke off; try again")))
@@ -77,6 +75,16 @@ pub(super) async fn output(visitor: Visitor, path: Segments<(String, u32)>, quer
     }
     let (text, next) = (String::from_utf8_lossy(&bytes).into_owned(), offset + bytes.len() as u64);
     visitor.reply(Output { attempt: file.attempt, text, next, more, live: file.live })
+}
+
+pub(super) async fn chunks(
+    visitor: &Visitor,
+    request: OutputRequest,
+) -> Result<BoxStream<'static, tonic::Result<OutputChunk>>, Problem> {
+    Ok(match visitor.leader()? {
+        None => api::read_output::call(&visitor.app.shared, request, visitor.sight()).await?.boxed(),
+        Some(mut leader) => leader.output(visitor.request(request)).await?.into_inner().boxed(),
+    })
 }
 
 /// Returns the length without a character that is cut off at the end.

@@ -18,7 +18,7 @@ use utoipa_axum::routes;
 use super::app::App;
 use super::limits::ANSWER_WAIT_MAX;
 use super::problem::Problem;
-use super::{cluster, events, guards, health, history, output, runs, sign_in, tasks};
+use super::{cluster, ends, events, guards, health, history, output, runs, sign_in, tasks};
 use crate::auth::caller::Caller;
 use crate::shared::Shared;
 
@@ -37,6 +37,7 @@ fn api() -> OpenApiRouter<Arc<App>> {
         .routes(routes!(runs::run))
         .routes(routes!(runs::causes))
         .routes(routes!(runs::timeline))
+        .routes(routes!(ends::ends))
         .routes(routes!(events::events))
         .routes(routes!(tasks::tasks))
         .routes(routes!(tasks::task))

@@ -1,6 +1,7 @@
 //! Runs, with their causes and timelines.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use muster_core::view;
 use muster_proto::v1::{ListTasksRequest, RunSummary, TaskResult, TaskState, Verdict};
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::cache::Version;
-use super::problem::Reply;
+use super::problem::{Problem, Reply};
 use super::scan;
 use super::visitor::{Params, Segments, Visitor, page_limit};
 use crate::query;
@@ -108,6 +109,10 @@ pub(super) async fn causes(visitor: Visitor, id: Segments<String>, query: Params
     responses((status = 200, description = "The timeline", body = Timeline)))]
 pub(super) async fn timeline(visitor: Visitor, id: Segments<String>) -> Reply {
     let (key, run) = visitor.run(&id?.0)?;
+    visitor.reply(&*timeline_of(&visitor, key, run).await?)
+}
+
+pub(super) async fn timeline_of(visitor: &Visitor, key: u64, run: RunSummary) -> Result<Arc<Timeline>, Problem> {
     let (version, opened_ms, ended_ms) = (version(&run), run.opened_wall_ms, run.ended_wall_ms);
     let request = ListTasksRequest { run_id: run.run_id, state: TaskState::Ended.into(), ..Default::default() };
     let laying_out = visitor.app.scan(move |shared| {
@@ -118,5 +123,5 @@ pub(super) async fn timeline(visitor: Visitor, id: Segments<String>) -> Reply {
         })?;
         Ok(attempts.timeline(opened_ms, ended_ms))
     });
-    visitor.reply(&*visitor.app.timelines.get(key.to_string(), version, laying_out).await?)
+    visitor.app.timelines.get(key.to_string(), version, laying_out).await
 }

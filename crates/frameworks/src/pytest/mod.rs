@@ -15,7 +15,6 @@ pub mod listing;
 pub mod names;
 mod plugin;
 pub mod python;
-pub mod session_end;
 mod spec;
 mod tasks;
 

@@ -7,8 +7,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use muster_frameworks::pytest::session_end::SessionEnd;
 use muster_proto::layout::{DataDir, SESSION_END_INDEX};
+use muster_proto::session_end::SessionEnd;
 use muster_proto::v1::{RunnersEnded, TaskRef};
 use tokio::sync::oneshot;
 

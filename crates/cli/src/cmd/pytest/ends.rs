@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use muster_client::{Backoff, ClientError, Connector, RetryPolicy};
 use muster_frameworks::Framework;
-use muster_frameworks::pytest::session_end::SessionEnd;
-use muster_proto::layout::SESSION_END_INDEX;
+use muster_proto::session_end::SessionEnd;
 use muster_proto::v1::{CancelReason, Outcome, OutputRequest, RunSummary, RunnersEnded, TaskRow};
+use muster_report::ends::request;
 use tokio::time::Instant;
 
 use super::super::outputs;
@@ -110,12 +110,6 @@ fn tell(end: &SessionEnd, worker: &str, must_be_known: bool, reports: &mut Repor
         return None;
     }
     Some(Trouble { line, ..trouble })
-}
-
-fn request(run_id: &str, worker: &str) -> OutputRequest {
-    // An older coordinator replies that this task does not exist.
-    let (run_id, index, end_on) = (run_id.to_owned(), SESSION_END_INDEX, worker.to_owned());
-    OutputRequest { run_id, index, end_on, ..Default::default() }
 }
 
 /// Waits for the end of pytest on one worker.

@@ -1,6 +1,6 @@
 //! Encodes the end of pytest on a worker as bytes: its output, and a last line `muster-end 1 CODE SIGNAL`.
 
-use muster_proto::version::SESSION_END_FORMAT;
+use crate::version::SESSION_END_FORMAT;
 
 /// First word of the last line.
 const MARK: &str = "muster-end";

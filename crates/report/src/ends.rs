@@ -1,0 +1,54 @@
+//! How pytest ended on the workers. That is not part of the stored verdict, but a coverage limit or a plugin can fail a
+//! run there whose tests all passed.
+
+use muster_proto::layout::SESSION_END_INDEX;
+use muster_proto::session_end::SessionEnd;
+use muster_proto::v1::{CancelReason, OutputRequest, RunSummary, Verdict};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::sanitise::{self, Colours};
+
+/// Maximum size of the output that is shown, from its end.
+const PRINTED_BYTES_MAX: usize = 16 << 10;
+
+/// An end of pytest that is not known to be good.
+#[derive(Serialize, ToSchema)]
+pub struct BadEnd {
+    /// True if it fails the run; false if it is unknown.
+    pub failed: bool,
+    /// A sentence for people.
+    pub text: String,
+    /// The last lines that pytest printed.
+    pub printed: String,
+}
+
+/// Returns true if the run has ended and the end of its framework counts.
+pub fn matter_for(run: &RunSummary) -> bool {
+    run.options.as_ref().is_some_and(|options| options.framework == "pytest")
+        && run.verdict() != Verdict::Unspecified
+        && matches!(run.cancel_reason(), CancelReason::Unspecified | CancelReason::MaxFail)
+}
+
+/// Returns the request for a worker's record. An older coordinator replies that this task does not exist.
+pub fn request(run_id: &str, worker: &str) -> OutputRequest {
+    OutputRequest { run_id: run_id.into(), index: SESSION_END_INDEX, end_on: worker.into(), ..Default::default() }
+}
+
+impl BadEnd {
+    /// Judges a worker's record, if it could be read. Returns `None` for a good end.
+    pub fn of(worker: &str, record: Option<&[u8]>) -> Option<Self> {
+        let (worker, end) = (sanitise::line(worker), record.and_then(SessionEnd::read));
+        let Some(end) = end.filter(|end| end.signal == 0 && end.exit_code >= 0) else {
+            let text =
+                format!("It is not known how pytest ended on {worker}, so limits such as coverage are unchecked.");
+            return Some(Self { failed: false, text, printed: String::new() });
+        };
+        let last = &end.printed[end.printed.len().saturating_sub(PRINTED_BYTES_MAX)..];
+        (end.exit_code > 0).then(|| Self {
+            failed: true,
+            text: format!("pytest failed on {worker} after its last test, with exit code {}.", end.exit_code),
+            printed: sanitise::lines(last, Colours::Drop).map(|line| line + "\n").collect(),
+        })
+    }
+}
