@@ -78,6 +78,7 @@ impl Cause {
             return by_title(format!("killed by {}", attempt::signal_name(report.signal)));
         }
         let (end, output) = (attempt::end(report), output(report));
+        let end = end.strip_prefix("failed: ").unwrap_or(&end).to_owned();
         // pytest gives the place of the test that asked for the missing fixture.
         if report.outcome() == Outcome::Lost || end.starts_with("error at setup: fixture '") {
             return by_title(end);
@@ -88,7 +89,7 @@ impl Cause {
                 place: attempt::place(report),
                 fixture: fixture.map(|found| found[1].to_owned()),
                 chain: CHAIN.captures_iter(&output).map(|found| found[1].to_owned()).collect(),
-                ..Self::titled(end.strip_prefix("failed: ").unwrap_or(&end).to_owned())
+                ..Self::titled(end)
             };
             let parts = [&cause.title].into_iter().chain(&cause.place).chain(&cause.fixture).chain(&cause.chain);
             let evidence = parts.map(String::as_str).collect::<Vec<_>>().join("\n");

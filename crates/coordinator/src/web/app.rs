@@ -55,7 +55,7 @@ impl App {
 
     /// Does long work on a thread that may block. Also returns the processor time that it took.
     pub(super) async fn scan<T: Send + 'static>(
-        &self,
+        self: Arc<Self>,
         work: impl FnOnce(&Shared) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<(T, Duration), Problem> {
         let (shared, permit) = (Arc::clone(&self.shared), Arc::clone(&self.scans).acquire_owned().await);

@@ -34,24 +34,28 @@ impl<T> Default for Cache<T> {
     }
 }
 
-impl<T> Cache<T> {
+impl<T: Send + Sync + 'static> Cache<T> {
     /// Returns the kept answer, or else that of `make`, which also tells its cost. An expensive answer about a live
     /// run may be outdated; one about an ended run never is.
     pub(super) async fn get(
         &self,
         key: String,
         version: Version,
-        make: impl Future<Output = Result<(T, Duration), Problem>>,
+        make: impl Future<Output = Result<(T, Duration), Problem>> + Send + 'static,
     ) -> Result<Arc<T>, Problem> {
         let mut slot = self.slot(key).lock_owned().await;
         let fits = |kept: &&Entry<T>| kept.version == version || !version.ended && Instant::now() < kept.reusable_until;
         if let Some(kept) = slot.as_ref().filter(fits) {
             return Ok(Arc::clone(&kept.value));
         }
-        let (value, cost) = make.await?;
-        let reuse = if cost < CACHE_COST_MIN { Duration::ZERO } else { cost * CACHE_REUSE_FACTOR };
-        let entry = slot.insert(Entry { value: Arc::new(value), version, reusable_until: Instant::now() + reuse });
-        Ok(Arc::clone(&entry.value))
+        // The work outlives a caller that gives up. Otherwise each new try would begin it again.
+        let making = tokio::spawn(async move {
+            let (value, cost) = make.await?;
+            let reuse = if cost < CACHE_COST_MIN { Duration::ZERO } else { cost * CACHE_REUSE_FACTOR };
+            let entry = slot.insert(Entry { value: Arc::new(value), version, reusable_until: Instant::now() + reuse });
+            Ok(Arc::clone(&entry.value))
+        });
+        making.await.map_err(|error| Problem::unavailable(error.to_string()))?
     }
 
     fn slot(&self, key: String) -> Slot<T> {
@@ -69,10 +73,22 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
+    async fn abandoned_work_is_kept() {
+        let (cache, version, second) =
+            (Cache::default(), Version { counts: [0; 4], ended: true }, Duration::from_secs(1));
+        let slow = |value| async move {
+            tokio::time::sleep(second * 2).await;
+            Ok((value, second))
+        };
+        assert!(tokio::time::timeout(second, cache.get("run".into(), version, slow(1))).await.is_err());
+        assert_eq!(*cache.get("run".into(), version, slow(2)).await.unwrap(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn ended_run_gets_no_outdated_answer() {
         let cache = Cache::default();
         let get = async |count, ended| {
-            let make = async { Ok((count, Duration::from_secs(1))) };
+            let make = async move { Ok((count, Duration::from_secs(1))) };
             *cache.get("run".into(), Version { counts: [count; 4], ended }, make).await.unwrap()
         };
         assert_eq!([get(1, false).await, get(2, false).await], [1, 1]);

@@ -63,7 +63,7 @@ pub(super) async fn history(visitor: Visitor, query: Params<HistoryQuery>) -> Re
         let runs = state.runs().rev().filter(|run| run.project() == project && visitor.sight().sees(run));
         runs.map(|run| run.id().to_owned()).collect()
     });
-    visitor.reply(visitor.app.scan(move |shared| Ok(search(shared, &runs, &name, limit))).await?.0)
+    visitor.reply(visitor.app.clone().scan(move |shared| Ok(search(shared, &runs, &name, limit))).await?.0)
 }
 
 fn search(shared: &Shared, runs: &[String], name: &str, limit: usize) -> History {

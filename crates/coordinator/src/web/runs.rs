@@ -92,7 +92,7 @@ pub(super) async fn causes(visitor: Visitor, id: Segments<String>, query: Params
     }
     let version = Version { counts: [left; 4], ..version(&run) };
     let request = ListTasksRequest { run_id: run.run_id, results: results_with_cause(), ..Default::default() };
-    let grouping = visitor.app.scan(move |shared| {
+    let grouping = visitor.app.clone().scan(move |shared| {
         let mut causes = Causes::default();
         scan::each_task(shared, request, |row| {
             causes.add(&row);
@@ -115,7 +115,7 @@ pub(super) async fn timeline(visitor: Visitor, id: Segments<String>) -> Reply {
 pub(super) async fn timeline_of(visitor: &Visitor, key: u64, run: RunSummary) -> Result<Arc<Timeline>, Problem> {
     let (version, opened_ms, ended_ms) = (version(&run), run.opened_wall_ms, run.ended_wall_ms);
     let request = ListTasksRequest { run_id: run.run_id, state: TaskState::Ended.into(), ..Default::default() };
-    let laying_out = visitor.app.scan(move |shared| {
+    let laying_out = visitor.app.clone().scan(move |shared| {
         let mut attempts = Attempts::default();
         scan::each_task(shared, request, |row| {
             attempts.add(&row);

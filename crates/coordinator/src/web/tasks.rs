@@ -106,7 +106,7 @@ pub(super) async fn tasks(visitor: Visitor, id: Segments<String>, query: Params<
     } else {
         let key = format!("{key} {sort:?} {cause:?} {filter:?}");
         let filter = ListTasksRequest { run_id: run.run_id.clone(), ..filter };
-        let selecting = app.scan(move |shared| select(shared, filter, cause.as_deref(), sort));
+        let selecting = app.clone().scan(move |shared| select(shared, filter, cause.as_deref(), sort));
         let all = app.selections.get(key, runs::version(&run), selecting).await?;
         let rest = &all[all.partition_point(|task| *task < cursor)..];
         (all.len(), rest.iter().skip(offset).take(limit + 1).copied().collect())
