@@ -6,7 +6,9 @@ use muster_core::leader::{Action, Batching, Caller, CloseReason, Leader, Notice,
 use muster_core::{LogPosition, State};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::coordinator_message::Kind as Message;
-use muster_proto::v1::{AddTasks, CommandSpec, OpenRun, RegisterWorker, RunOptions, SealRun, TaskSpec};
+use muster_proto::v1::{
+    AddTasks, AttemptReport, CommandSpec, LeftOver, OpenRun, Outcome, RegisterWorker, RunOptions, SealRun, TaskSpec,
+};
 
 const STREAM: u64 = 100;
 
@@ -26,7 +28,7 @@ struct Host {
 }
 
 fn hello() -> RegisterWorker {
-    RegisterWorker { name: "w".into(), nonce: 1, slots: 1, leases_max: 1, ..Default::default() }
+    RegisterWorker { name: "w".into(), nonce: 1, slots: 1, leases_max: 1, certified: true, ..Default::default() }
 }
 
 fn sent(actions: Vec<Action<Client>>) -> Vec<Message> {
@@ -146,4 +148,21 @@ fn time_as_follower_is_not_counted() {
     host.with(|leader, now| leader.begin_term(now, 3, "c".into()));
     host.leader.advance_time();
     assert_eq!(host.with(Leader::next_entry).expect("time is due").entry.elapsed_us, 0);
+}
+
+#[test]
+fn token_cannot_report_for_a_certified_worker() {
+    for certified in [false, true] {
+        let mut host = Host::new();
+        let session = host.state.sessions().next().expect("registered");
+        let (token, task) = session.leases().next().expect("leased");
+        let report = AttemptReport { task: Some(task), token, outcome: Outcome::Passed.into(), ..Default::default() };
+        let left = LeftOver { cluster: "c".into(), session: session.id(), reports: vec![report] };
+        host.with(|leader, now| {
+            leader.stream_closed(now, STREAM);
+            leader.hello(now, STREAM + 1, RegisterWorker { nonce: 2, certified, ..hello() }, vec![left]);
+        });
+        host.commit();
+        assert_eq!(host.state.task(task).expect("added").result().is_some(), certified);
+    }
 }

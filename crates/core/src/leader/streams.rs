@@ -45,10 +45,12 @@ impl SessionInfo {
 
 impl<C: Caller> Leader<C> {
     /// Handles the hello on a new stream. `left` has the results of the worker's earlier sessions.
-    pub fn hello(&mut self, now: Now<'_>, stream: u64, mut hello: RegisterWorker, left: Vec<LeftOver>) {
+    pub fn hello(&mut self, now: Now<'_>, stream: u64, mut hello: RegisterWorker, mut left: Vec<LeftOver>) {
         hello.recorded.clear();
         // The log keeps this, so that a later leader knows how long the worker may trust its leases.
         hello.lease_ttl_ms = self.timing.lease_ttl_ms;
+        // A worker with only a token must not report for one with a certificate.
+        left.retain(|left| hello.certified || now.state.session(left.session).is_some_and(|known| !known.certified));
         // The results come first, because the hello ends the earlier session.
         self.record_left_over(now.state, &hello.name, left);
         self.streams.insert(stream, Stream { hello, session: None, early: Vec::new(), reports_in_flight: 0 });
