@@ -23,6 +23,8 @@ pub mod planted;
 pub mod schedule;
 pub mod snapshot;
 pub mod state;
+#[cfg(test)]
+mod ten_years;
 pub mod time;
 pub mod trace;
 pub mod view;

@@ -30,6 +30,11 @@ struct Known {
 }
 
 impl Fits {
+    #[cfg(test)]
+    pub(crate) fn largest_table(&self) -> usize {
+        self.known.len().max(self.numbers.len()).max(self.labels.values().map(BTreeMap::len).sum())
+    }
+
     /// Returns the number of a fit, the same for equal fits. `used` returns the fits that have ready tasks.
     pub(crate) fn number(&mut self, fit: Option<&Arc<Fit>>, used: impl FnOnce() -> BTreeSet<u32>) -> u32 {
         let Some(fit) = fit else { return ANY };

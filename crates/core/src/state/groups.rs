@@ -30,6 +30,11 @@ struct Group {
 }
 
 impl Groups {
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.known.len()
+    }
+
     /// Returns the sessions that hold leases of a group.
     pub(crate) fn holders(&self, group: GroupKey) -> impl Iterator<Item = u64> + '_ {
         self.known.get(&group).into_iter().flat_map(|group| group.holders.iter().copied())

@@ -15,6 +15,11 @@ fn hash(id: &str) -> u64 {
 }
 
 impl RunKeys {
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     pub(crate) fn get(&self, id: &str) -> Option<u64> {
         self.0.find(hash(id), |(known, _)| known.as_ref() == id).map(|(_, key)| *key)
     }
