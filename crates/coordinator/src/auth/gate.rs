@@ -1,11 +1,12 @@
 //! The checks of a caller that come before every method and page.
 
 use muster_identity::{CertificateRole, Role};
-use tonic::Status;
 use tonic::codegen::http;
+use tonic::{Code, Status};
 
 use super::audit::AuditedCall;
 use super::caller::Caller;
+use crate::net::retryable;
 use crate::shared::Shared;
 
 /// Admits a request that needs this role, or records its refusal in the audit trail.
@@ -34,5 +35,13 @@ fn check<B>(shared: &Shared, request: &mut http::Request<B>, needed: Role) -> Re
             return Err(Status::unavailable(format!("node {} is not a member of this cluster", node.name)));
         }
     }
-    guard.admit(request, needed, &|sha256| shared.token(sha256))
+    guard.admit(request, needed, &|sha256| shared.token(sha256)).map_err(|refused| {
+        let has_token = request.headers().contains_key(http::header::AUTHORIZATION);
+        // A node with empty data lacks the cluster's tokens, and the caller must try the next coordinator.
+        let is_empty = !shared.leads() && shared.consensus.members().is_empty();
+        if refused.code() != Code::Unauthenticated || !has_token || !is_empty {
+            return refused;
+        }
+        retryable(Status::unavailable("this node is in no cluster yet, and cannot check the token; ask another node"))
+    })
 }
