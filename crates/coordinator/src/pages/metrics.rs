@@ -28,7 +28,7 @@ pub(super) fn text(shared: &Shared) -> String {
     of_node(&mut registry, shared, &gauges);
     of_leader(&mut registry, shared, &gauges);
     let seen = shared.read(StateValues::of);
-    of_cluster(&mut registry, &seen);
+    of_cluster(&mut registry, &seen, shared.config.clock.wall_ms());
     of_totals(&mut registry, &seen.totals);
     let mut text = String::new();
     prometheus_text::encode(&mut text, &registry).expect("strings take everything");
@@ -147,6 +147,8 @@ fn number_of(level: Level) -> u64 {
 struct StateValues {
     totals: Totals,
     runs: u64,
+    /// Time at which the oldest run with pending tasks and no lease was opened; `u64::MAX` without such a run.
+    waiting_since_ms: u64,
     tasks: Ledger,
     slots: u64,
     /// Number of workers in each of [`STANDS`].
@@ -184,6 +186,7 @@ impl StateValues {
         let mut seen = Self {
             totals: state.totals().clone(),
             runs: 0,
+            waiting_since_ms: u64::MAX,
             tasks: Ledger::default(),
             slots: 0,
             stands: [0; STANDS.len()],
@@ -194,6 +197,9 @@ impl StateValues {
         for run in state.live_runs() {
             let ledger = run.ledger();
             seen.runs += 1;
+            if ledger.pending > 0 && ledger.leased == 0 {
+                seen.waiting_since_ms = seen.waiting_since_ms.min(run.opened_wall_ms());
+            }
             seen.tasks.pending += ledger.pending;
             seen.tasks.suspect += ledger.suspect;
             seen.tasks.leased += ledger.leased;
@@ -214,8 +220,10 @@ impl StateValues {
 
 /// Registers the current values of the replicated state. They are the same on every node, as far as each node has
 /// applied it.
-fn of_cluster(registry: &mut Registry, seen: &StateValues) {
+fn of_cluster(registry: &mut Registry, seen: &StateValues, wall_ms: u64) {
     gauge(registry, "runs", "Runs that have not ended", seen.runs);
+    let help = "Age of the oldest run that has pending tasks and no leased one";
+    gauge(registry, "waiting_run_age_seconds", help, wall_ms.saturating_sub(seen.waiting_since_ms) / 1_000);
     let tasks = &seen.tasks;
     let phases = [
         ("pending", tasks.pending),

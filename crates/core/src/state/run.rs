@@ -111,6 +111,11 @@ pub struct Preference {
 }
 
 impl Run {
+    /// Returns the Unix time at which the run was opened, in milliseconds.
+    pub fn opened_wall_ms(&self) -> u64 {
+        self.opened_wall_ms
+    }
+
     /// Returns the preference of a task for another worker, if it has one.
     pub fn preference(&self, index: u32) -> Option<&Preference> {
         self.preferences.get(&index)
