@@ -75,11 +75,27 @@ pub async fn start(
     if shared.config.tls.is_some() {
         tokio::spawn(certificate::watch(Arc::clone(&shared)));
     }
+    tokio::spawn(maintain_roster(Arc::clone(&shared)));
     let router = GrpcService::new(&shared);
     Ok(Coordinator { shared, router, main_loop: Mutex::new(Some(main_loop)) })
 }
 
+async fn maintain_roster(shared: Arc<Shared>) {
+    tokio::select! {
+        _ = shared.ended() => {}
+        () = shared.roster.maintain(shared.consensus.as_ref(), &shared.config) => {}
+    }
+}
+
 impl Coordinator {
+    /// Checks that the main loop runs, as `/livez` does.
+    ///
+    /// # Errors
+    /// The reason why only a restart helps.
+    pub fn check_alive(&self) -> Result<(), String> {
+        self.shared.check_alive()
+    }
+
     /// Resolves with the reason when storage has failed permanently. The process must then end. All waiting callers
     /// have received an error. Never resolves after an orderly shutdown.
     pub async fn failed(&self) -> String {

@@ -34,6 +34,7 @@ mod net;
 mod output;
 mod pages;
 pub mod query;
+mod roster;
 mod shared;
 mod watch;
 mod web;

@@ -61,6 +61,10 @@ pub const HTTP1_HEAD_MS_MAX: u64 = 10_000;
 pub const HTTP1_HEAD_BYTES_MAX: usize = 16 << 10;
 /// Time without a turn after which the main loop counts as stuck for good, in milliseconds.
 pub const MAIN_LOOP_STILL_MS_MAX: u64 = 10_000;
+/// Time for which a removed node is shown.
+pub(crate) const REMOVED_SHOWN_MS: u64 = 7 * 24 * 3_600_000;
+/// Time between two checks for added and removed nodes.
+pub(crate) const ROSTER_CHECK_MS: u64 = 1_000;
 /// Maximum time to check whether a node has caught up with its leader, in milliseconds.
 pub const READY_MS_MAX: u64 = 5_000;
 /// Upper end of the first bucket for the times that entries take, in seconds. Each further bucket is twice as wide.
@@ -201,6 +205,8 @@ pub const CERTIFICATE_WARNING_DAYS: u64 = 14;
 pub(crate) const AUDIT_FILE_BYTES_MAX: u64 = 4 << 20;
 /// Maximum number of files for changes, and separately for refused calls.
 pub(crate) const AUDIT_FILES_MAX: usize = 8;
+/// Additions of tasks that the audit trail remembers, so that it records each only once.
+pub(crate) const AUDIT_ADDITIONS_MAX: usize = 16_384;
 /// Maximum number of lines of the audit trail that wait for the disk.
 pub(crate) const AUDIT_ROWS_WAITING_MAX: usize = 4_096;
 

@@ -17,13 +17,14 @@ use crate::config::Config;
 use crate::consensus::{Consensus, Leadership};
 use crate::leader::event::Event;
 use crate::leader::present::ConnectedSessions;
-use crate::limits::{ADD_STREAMS_MAX, HTTP1_CONNECTIONS_MAX, OUTPUT_STREAMS_MAX, WATCHES_MAX};
+use crate::limits::{ADD_STREAMS_MAX, HTTP1_CONNECTIONS_MAX, MAIN_LOOP_STILL_MS_MAX, OUTPUT_STREAMS_MAX, WATCHES_MAX};
 use crate::net::admission::Admission;
 use crate::net::channels::ChannelPool;
 use crate::net::places::Places;
 use crate::net::retryable;
 use crate::pages::counters::Counters;
 use crate::query::{Answer, QueryError};
+use crate::roster::Roster;
 use crate::watch::running::RunningTable;
 use crate::watch::signals::Signals;
 
@@ -47,6 +48,7 @@ pub(crate) struct Shared {
     pub(crate) signals: Signals,
     pub(crate) running: RunningTable,
     pub(crate) present: Arc<ConnectedSessions>,
+    pub(crate) roster: Roster,
     pub(crate) admission: Admission,
     pub(crate) counters: Counters,
     pub(crate) checksums: Checksums,
@@ -72,6 +74,7 @@ impl Shared {
         let archive = Arc::new(archive.with_source(Arc::clone(&blobs) as Arc<dyn ArchiveSource>));
         let node = consensus.status().node;
         Self {
+            roster: Roster::load(&config),
             admission: Admission::new(node.clone()),
             counters: Counters::new(config.clock.monotonic()),
             checksums: Checksums::default(),
@@ -98,6 +101,18 @@ impl Shared {
     /// Reads the applied state. The reader must return quickly.
     pub(crate) fn read<R>(&self, reader: impl FnOnce(&State) -> R) -> R {
         self.consensus.read(reader)
+    }
+
+    /// Fails with the reason if the main loop has ended or is stuck.
+    pub(crate) fn check_alive(&self) -> Result<(), String> {
+        if let Some(end) = self.end() {
+            return Err(end.status().message().to_owned());
+        }
+        let still = self.config.clock.monotonic().saturating_sub(self.counters.turned_at());
+        if still.as_millis() > MAIN_LOOP_STILL_MS_MAX.into() {
+            return Err(format!("the main loop has been stuck for {} s", still.as_secs()));
+        }
+        Ok(())
     }
 
     /// Returns the id of the cluster, by which workers recognise it.

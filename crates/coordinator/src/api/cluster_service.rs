@@ -106,6 +106,7 @@ pub(crate) fn nodes(shared: &Shared) -> NodesReply {
     NodesReply {
         node: status.node,
         cluster: status.cluster,
+        removed: shared.roster.removed(shared.consensus.as_ref(), shared.config.clock.as_ref()),
         term: status.term,
         leader: leadership.leader.map(|leader| leader.name).unwrap_or_default(),
         applied_index: status.applied_index,

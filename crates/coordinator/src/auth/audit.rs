@@ -1,7 +1,9 @@
 //! Audit trail: who changed what, from where, and which callers were refused. Each entry is a line of JSON on the node
 //! that received the call first. Refused calls have their own files, so that many of them cannot push out the changes.
 
+use std::collections::HashSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::hash::BuildHasher;
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -12,14 +14,15 @@ use muster_identity::CertificateRole;
 use muster_proto::Message;
 use muster_proto::v1::cluster_change::Kind;
 use muster_proto::v1::{
-    CancelRun, ClusterChange, DrainRequest, OpenRun, QuarantineRequest, SetTenantRequest, SetTokenRequest,
+    CancelRun, ClusterChange, DrainRequest, OpenRun, QuarantineRequest, SealRun, SetTenantRequest, SetTokenRequest,
 };
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tonic::codegen::http;
 use tonic::{Code, Status};
 
 use crate::auth::caller::Caller;
-use crate::limits::{AUDIT_FILE_BYTES_MAX, AUDIT_FILES_MAX, AUDIT_ROWS_WAITING_MAX};
+use crate::limits::{AUDIT_ADDITIONS_MAX, AUDIT_FILE_BYTES_MAX, AUDIT_FILES_MAX, AUDIT_ROWS_WAITING_MAX};
 
 /// Names of the files for changes and for refused calls.
 const TRAILS: [&str; 2] = ["done", "refused"];
@@ -48,6 +51,7 @@ pub struct AuditRow {
 pub(crate) struct Who(pub(crate) String);
 
 /// A call before its reply.
+#[derive(Clone, Hash)]
 pub(crate) struct AuditedCall {
     who: String,
     from: String,
@@ -58,19 +62,44 @@ pub(crate) struct AuditedCall {
 
 impl AuditedCall {
     pub(crate) fn of<B>(request: &http::Request<B>, was_forwarded: bool) -> Self {
-        let caller = request.extensions().get::<Caller>();
+        let call = request.uri().path().trim_start_matches("/muster.v1.");
+        Self::new(call, request.headers(), request.extensions(), was_forwarded)
+    }
+
+    /// Describes a stream of tasks. The leader records it, because a forwarding node does not read its messages.
+    pub(crate) fn of_add_stream<T>(request: &tonic::Request<T>, was_forwarded: bool) -> Self {
+        let mut call = Self::new("Runs/AddStream", request.metadata().as_ref(), request.extensions(), was_forwarded);
+        if call.passed_on {
+            call.from.push_str(" (forwarded)");
+        }
+        call
+    }
+
+    fn new(call: &str, headers: &http::HeaderMap, extensions: &http::Extensions, was_forwarded: bool) -> Self {
+        let caller = extensions.get::<Caller>();
         let by_node = caller.is_some_and(|caller| match &caller.certificate {
             Some(holder) => holder.role == CertificateRole::Node,
             // Without authentication, a forwarding node is trusted, too.
-            None => !request.headers().contains_key(http::header::AUTHORIZATION),
+            None => !headers.contains_key(http::header::AUTHORIZATION),
         });
-        Self {
-            who: request.extensions().get::<Who>().map_or_else(|| "anybody".to_owned(), |who| who.0.clone()),
-            from: caller.and_then(|caller| caller.address).map(|address| address.to_string()).unwrap_or_default(),
-            call: request.uri().path().trim_start_matches("/muster.v1.").to_owned(),
-            passed_on: was_forwarded && by_node,
-        }
+        let passed_on = was_forwarded && by_node;
+        // The user of a forwarded connection is that of the other node.
+        let uid = caller.and_then(|caller| caller.uid).filter(|_| !passed_on);
+        let who = match (extensions.get::<Who>(), uid) {
+            (Some(who), _) => who.0.clone(),
+            (None, Some(uid)) => format!("local user {uid}"),
+            (None, None) => "anybody".to_owned(),
+        };
+        let from = caller.and_then(|caller| caller.address).map(|address| address.to_string()).unwrap_or_default();
+        Self { who, from, call: call.to_owned(), passed_on }
     }
+}
+
+/// The run of an `AddTasks` message. Decoding it skips the tasks.
+#[derive(prost::Message)]
+struct AddedTo {
+    #[prost(string, tag = "1")]
+    run_id: String,
 }
 
 /// Returns the subject of a call that changes something; `None` for all other calls.
@@ -80,6 +109,8 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
     }
     Some(match call {
         "Runs/Open" => of(message, |open: OpenRun| open.run_id),
+        "Runs/Add" => of(message, |added: AddedTo| added.run_id),
+        "Runs/Seal" => of(message, |seal: SealRun| seal.run_id),
         "Runs/Cancel" => of(message, |cancel: CancelRun| cancel.run_id),
         "Runs/Drain" => of(message, |drain: DrainRequest| {
             format!("{} {}", if drain.draining { "drain" } else { "undrain" }, drain.worker)
@@ -108,6 +139,8 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
 pub struct Audit {
     node: String,
     rows: SyncSender<(usize, AuditRow)>,
+    /// Hashes of the additions that were recorded lately.
+    additions: Mutex<HashSet<u64>>,
 }
 
 impl Audit {
@@ -124,14 +157,34 @@ impl Audit {
         let trails = [done?, refused?];
         let (rows, written) = sync_channel(AUDIT_ROWS_WAITING_MAX);
         std::thread::Builder::new().name("audit".into()).spawn(move || write(trails, &written))?;
-        Ok(Self { node: node.to_owned(), rows })
+        Ok(Self { node: node.to_owned(), rows, additions: Mutex::default() })
     }
 
     /// Records a call that was answered. `message` is the request as received.
     pub(crate) fn answered(&self, asked: AuditedCall, message: &[u8], answer: &http::HeaderMap) {
         let Some(about) = about(&asked.call, message).filter(|_| !asked.passed_on) else { return };
         let refused = Status::from_header_map(answer).filter(|status| status.code() != Code::Ok);
-        let is_refused = refused.as_ref().is_some_and(|status| status.code() == Code::PermissionDenied);
+        match asked.call.as_str() {
+            "Runs/Add" => self.added(&asked, about, refused.as_ref()),
+            _ => self.record(asked, about, refused.as_ref()),
+        }
+    }
+
+    /// Records that tasks were added, once for each connection, run and kind of answer. A line for each chunk would
+    /// push all other changes out of the trail.
+    pub(crate) fn added(&self, asked: &AuditedCall, run_id: String, refused: Option<&Status>) {
+        let mut additions = self.additions.lock();
+        if additions.len() >= AUDIT_ADDITIONS_MAX {
+            additions.clear();
+        }
+        let key = additions.hasher().hash_one((asked, &run_id, refused.map(Status::code)));
+        if additions.insert(key) {
+            self.record(asked.clone(), run_id, refused);
+        }
+    }
+
+    fn record(&self, asked: AuditedCall, about: String, refused: Option<&Status>) {
+        let is_refused = refused.is_some_and(|status| status.code() == Code::PermissionDenied);
         let answer = refused.map_or_else(|| "done".to_owned(), |status| status.message().to_owned());
         self.put(usize::from(is_refused), asked, about, answer);
     }
@@ -250,6 +303,18 @@ mod tests {
         assert!(rows.windows(2).all(|two| two[0].time < two[1].time));
         let bytes: u64 = fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().metadata().unwrap().len()).sum();
         assert!(bytes <= AUDIT_FILE_BYTES_MAX * AUDIT_FILES_MAX as u64);
+    }
+
+    #[test]
+    fn chunks_of_one_run_make_one_line() {
+        let (rows, written) = sync_channel(10);
+        let audit = Audit { node: "n1".into(), rows, additions: Mutex::default() };
+        let request = http::Request::post("/muster.v1.Runs/Add").body(()).unwrap();
+        for (run, seq) in [("day", 0), ("night", 0), ("day", 1)] {
+            let chunk = muster_proto::v1::AddTasks { run_id: run.into(), seq, tasks: vec![Default::default()] };
+            audit.answered(AuditedCall::of(&request, false), &chunk.encode_to_vec(), &http::HeaderMap::new());
+        }
+        assert_eq!(written.try_iter().map(|(_, row)| row.about).collect::<Vec<_>>(), ["day", "night"]);
     }
 
     #[test]

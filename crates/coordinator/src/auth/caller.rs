@@ -15,6 +15,8 @@ pub struct Caller {
     pub certificate: Option<Holder>,
     /// From where.
     pub address: Option<SocketAddr>,
+    /// User id of a caller on this machine, on a connection without TLS.
+    pub uid: Option<u32>,
     /// Set if the caller is another user of this machine and only the coordinator's own user is served.
     pub stranger: Option<Stranger>,
     /// Set by the first request that is admitted on the connection.

@@ -30,13 +30,16 @@ impl std::fmt::Display for Stranger {
     }
 }
 
-/// Returns a stranger unless the process at the other end belongs to this user or to root. Root may do everything
-/// anyway. Blocks.
-pub(crate) fn stranger(caller: SocketAddr, own: SocketAddr) -> Option<Stranger> {
-    let uid = uid_of(caller, own).unwrap_or_else(|error| {
+/// Returns the user of the process at the other end, if the kernel reports one. Blocks.
+pub(crate) fn find(caller: SocketAddr, own: SocketAddr) -> Option<u32> {
+    uid_of(caller, own).unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot find out which user opened a connection");
         None
-    });
+    })
+}
+
+/// Returns a stranger unless the user is this process's own, or root. Root may do everything anyway.
+pub(crate) fn stranger(uid: Option<u32>) -> Option<Stranger> {
     match uid {
         Some(uid) if uid == 0 || uid == geteuid().as_raw() => None,
         uid => Some(Stranger { uid }),
@@ -148,7 +151,7 @@ mod tests {
             let stream = TcpStream::connect(at).unwrap();
             let from = stream.local_addr().unwrap();
             assert_eq!(uid_in_tables(from, at).unwrap(), Some(geteuid().as_raw()));
-            assert_eq!(stranger(from, at), None);
+            assert_eq!(stranger(find(from, at)), None);
             if let Ok(asked) = uid_of_socket(from, at) {
                 assert_eq!(asked, Some(geteuid().as_raw()));
                 assert_eq!(

@@ -195,11 +195,12 @@ async fn begin(stream: TcpStream, from: SocketAddr, callers: &Callers) -> Option
         end_when_the_other_vanishes(&stream)?;
         let mut caller = Caller { address: Some(from), ..Caller::default() };
         let mut stream = match callers {
-            Callers::Everybody => Wire::Plain(stream),
-            Callers::Owner => {
+            Callers::Everybody if !from.ip().to_canonical().is_loopback() => Wire::Plain(stream),
+            Callers::Everybody | Callers::Owner => {
                 let at = stream.local_addr()?;
-                let stranger = tokio::task::spawn_blocking(move || local_user::stranger(from, at));
-                caller.stranger = stranger.await.map_err(io::Error::other)?;
+                let uid = tokio::task::spawn_blocking(move || local_user::find(from, at));
+                caller.uid = uid.await.map_err(io::Error::other)?;
+                caller.stranger = local_user::stranger(caller.uid).filter(|_| matches!(callers, Callers::Owner));
                 Wire::Plain(stream)
             }
             Callers::Tls(tls) => {

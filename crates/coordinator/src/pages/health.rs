@@ -2,19 +2,13 @@
 
 use std::time::Duration;
 
-use crate::limits::{MAIN_LOOP_STILL_MS_MAX, READY_MS_MAX};
+use crate::limits::READY_MS_MAX;
 use crate::shared::Shared;
 
 /// Checks that the main loop runs. It runs many times a second, even without work. If it is stuck, only a new process
 /// helps.
 pub(super) fn lives(shared: &Shared) -> Result<String, String> {
-    if let Some(end) = shared.end() {
-        return Err(end.status().message().to_owned());
-    }
-    let still = shared.config.clock.monotonic().saturating_sub(shared.counters.turned_at());
-    if still > Duration::from_millis(MAIN_LOOP_STILL_MS_MAX) {
-        return Err(format!("the main loop has been stuck for {} s", still.as_secs()));
-    }
+    shared.check_alive()?;
     Ok("the main loop is running".into())
 }
 

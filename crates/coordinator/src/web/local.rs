@@ -51,7 +51,7 @@ pub async fn serve(listener: TcpListener, backends: Arc<dyn FindBackend>) -> io:
     loop {
         let place = Arc::clone(&places).acquire_owned().await;
         let (connection, from) = listener.accept().await?;
-        let stranger = tokio::task::spawn_blocking(move || local_user::stranger(from, own)).await?;
+        let stranger = tokio::task::spawn_blocking(move || local_user::stranger(local_user::find(from, own))).await?;
         let backends = Arc::clone(&backends);
         tokio::spawn(async move {
             let backends = backends.as_ref();
