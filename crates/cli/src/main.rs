@@ -12,6 +12,7 @@ mod out;
 mod own_variables;
 mod recover;
 mod report;
+mod service;
 mod signals;
 mod spawning;
 mod style;
@@ -52,7 +53,7 @@ fn main() -> ExitCode {
     };
     // Coordinator and worker have their own log levels, which may be set in a file.
     let begins_later = matches!(cli.command, args::Command::Coordinator(_) | args::Command::Worker(_));
-    let _logging = match (!begins_later).then(|| logging::begin(None, None)).transpose() {
+    let _logging = match (!begins_later).then(|| logging::begin(None, None, logging::LogFormat::Text)).transpose() {
         Ok(logging) => logging,
         Err(failure) => return end(Err(failure)),
     };

@@ -1,10 +1,14 @@
 //! Runs three coordinators and four workers as real processes. Some of them exit, stop, or come back in the middle of a
 //! run.
 
+#[path = "cluster/audit.rs"]
+mod audit;
 #[path = "cluster/command.rs"]
 mod command;
 #[path = "cluster/config.rs"]
 mod config;
+#[path = "cluster/doctor.rs"]
+mod doctor;
 #[path = "cluster/growing.rs"]
 mod growing;
 #[path = "cluster/hosts.rs"]
@@ -21,6 +25,8 @@ mod recover;
 mod refusals;
 #[path = "cluster/rig.rs"]
 mod rig;
+#[path = "cluster/service.rs"]
+mod service;
 #[path = "cluster/slow_readers.rs"]
 mod slow_readers;
 mod support;

@@ -22,5 +22,6 @@ pub mod tokens;
 
 pub use issue::{Authority, IssueError, Wanted};
 pub use role::{CertificateRole, Holder, Role};
+pub use stamp::is_private;
 pub use tls::{Tls, TlsError, TlsFiles, TlsStream};
 pub use tokens::{Expiry, TokenError, TokenFile, TokenRow};

@@ -45,11 +45,35 @@ pub(crate) fn read(path: &Path, bytes_max: u64) -> io::Result<(Vec<u8>, Metadata
     Ok((bytes, metadata, stamp))
 }
 
-/// Checks that only the owner may read and write the file.
+/// Returns true if only the owner can use the file, or if root lets this user read it through a group or an ACL.
+/// systemd and Kubernetes pass secrets to a service in that way.
+pub fn is_private(metadata: &Metadata) -> bool {
+    is_private_for(rustix::process::geteuid().as_raw(), metadata.uid(), metadata.mode())
+}
+
+fn is_private_for(user: u32, owner: u32, mode: u32) -> bool {
+    let forbidden = if owner == 0 && user != 0 { 0o037 } else { 0o077 };
+    mode & forbidden == 0
+}
+
+/// Fails unless the file [is private](is_private).
 pub(crate) fn check_private(path: &Path, metadata: &Metadata) -> io::Result<()> {
-    if metadata.mode() & 0o077 == 0 {
+    if is_private(metadata) {
         return Ok(());
     }
     let why = format!("other users can read or write it: run chmod 600 {}", path.display());
     Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_root_may_share_a_secret_with_a_group() {
+        assert!(is_private_for(7, 7, 0o600) && is_private_for(7, 0, 0o640) && is_private_for(7, 0, 0o440));
+        for (user, owner, mode) in [(7, 7, 0o640), (7, 8, 0o640), (0, 0, 0o640), (7, 0, 0o660), (7, 0, 0o644)] {
+            assert!(!is_private_for(user, owner, mode), "{user} {owner} {mode:o}");
+        }
+    }
 }

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
@@ -53,6 +53,7 @@ struct Loaded {
     acceptor: Option<TlsAcceptor>,
     connector: TlsConnector,
     holder: Option<Holder>,
+    certificate: Option<CertificateDer<'static>>,
     /// End of the own certificate's validity, in seconds since 1970.
     until: Option<i64>,
 }
@@ -98,10 +99,28 @@ impl Tls {
         Some(Duration::from_secs(until.saturating_sub(UnixTime::now().as_secs())))
     }
 
+    /// Returns true if the own certificate is for the host of `host:port`.
+    pub fn is_valid_for(&self, address: &str) -> bool {
+        let current = self.current();
+        let own = current.certificate.as_ref().and_then(|own| ParsedCertificate::try_from(own).ok());
+        let name = ServerName::try_from(host_of(address)).ok();
+        own.zip(name).is_some_and(|(own, name)| verify_server_name(&own, &name).is_ok())
+    }
+
+    /// Reads changed files now, instead of at the next connection.
+    ///
+    /// # Errors
+    /// The reason why the previous files stay in use.
+    pub fn reload(&self) -> Result<(), String> {
+        self.current();
+        self.now.lock().complaint.clone().map_or(Ok(()), Err)
+    }
+
     /// Returns the current files. If they cannot be used, logs a warning and returns the previous ones.
     fn current(&self) -> Arc<Loaded> {
         let mut now = self.now.lock();
         if now.loaded.stamps.iter().all(|(path, stamp)| stamp.still_holds(path)) {
+            now.complaint = None;
             return Arc::clone(&now.loaded);
         }
         let before = now.loaded.holder.as_ref().map(|holder| holder.role);
@@ -168,7 +187,7 @@ impl Tls {
     /// # Errors
     /// Fails in the same cases as [`Tls::connect`].
     pub async fn connect_node(&self, address: &str) -> io::Result<(TlsStream, String)> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+        let host = host_of(address);
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, format!("{host}: {error}"));
         let name = ServerName::try_from(host.to_owned()).map_err(invalid)?;
         let current = self.current();
@@ -211,7 +230,7 @@ impl Loaded {
             .with_webpki_verifier(verifier);
         let Some((certificate, key)) = &files.own else {
             let connector = connector(client.with_no_client_auth());
-            return Ok(Self { stamps, acceptor: None, connector, holder: None, until: None });
+            return Ok(Self { stamps, acceptor: None, connector, holder: None, certificate: None, until: None });
         };
         let chain = chain(certificate, &mut stamps)?;
         let private = private_key(key, &mut stamps)?;
@@ -231,9 +250,14 @@ impl Loaded {
         let client = client.with_client_auth_cert(chain.clone(), private.clone_key());
         let other = |_| wrong(key)(format!("it is not the key of {}, or its type is unknown", certificate.display()));
         let client = client.map_err(other)?;
+        let own = Some(own.clone());
         let acceptor = acceptor(provider, callers, chain, private).map_err(other)?;
-        Ok(Self { stamps, acceptor: Some(acceptor), connector: connector(client), holder, until })
+        Ok(Self { stamps, acceptor: Some(acceptor), connector: connector(client), holder, certificate: own, until })
     }
+}
+
+fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
 }
 
 fn connector(mut config: ClientConfig) -> TlsConnector {

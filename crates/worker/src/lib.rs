@@ -35,6 +35,7 @@ pub use recovery::farewell::{Messenger, deliver};
 pub use recovery::local_spool::recover_neighbour;
 pub use recovery::spool_reader::{RecoverError, SpoolRecovery, discard_spool, recover_spool};
 pub use spool::SpoolError;
+pub use system::cgroup::cgroup_of;
 pub use system::gpus::Gpus;
 pub use system::process_identity::{Liveness, identity_of, is_of_another_boot, own_identity, process_is_alive};
 pub use system::resources::{Detected, detect};
@@ -85,6 +86,8 @@ pub enum Control {
     },
     /// Accept no new leases, return those that have not started, let running attempts end, and then return.
     Retire,
+    /// Answer at once, to show that the main loop runs.
+    Ping(oneshot::Sender<()>),
     /// End the runners of a run in order. The sender of a prepared run is notified through its `ended`.
     EndRunners {
         /// The run.

@@ -232,6 +232,8 @@ impl<'a> Session<'a> {
                     self.to_prepare.push(*prepare);
                 }
             }
+            // The sender may have stopped waiting.
+            Control::Ping(answer) => _ = answer.send(()),
             Control::Retire => self.feed(Input::Retire),
             Control::EndRunners { run_id } => {
                 self.request(keeper_request::Kind::EndRunners(EndRunners { run_id }));

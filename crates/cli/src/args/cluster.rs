@@ -14,7 +14,7 @@ use super::needs::resource;
 use super::read::FreshnessArgs;
 use super::value;
 use crate::limits::SLOTS_MAX;
-use crate::logging::LogLevel;
+use crate::logging::{LogFormat, LogLevel};
 
 /// Flags and variables of a coordinator. The file of `--config` may supply the missing ones, and everything else has a
 /// default.
@@ -93,6 +93,9 @@ pub(crate) struct CoordinatorArgs {
     /// Log level on standard error; MUSTER_LOG also takes filters [default: warn]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<LogLevel>,
+    /// Format of the log [default: text]
+    #[arg(long, value_name = "FORMAT")]
+    pub(crate) log_format: Option<LogFormat>,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -131,6 +134,9 @@ pub(crate) struct WorkerArgs {
     /// Log level on standard error; MUSTER_LOG also takes filters [default: warn]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<LogLevel>,
+    /// Format of the log [default: text]
+    #[arg(long, value_name = "FORMAT")]
+    pub(crate) log_format: Option<LogFormat>,
 }
 
 #[derive(Clone, Debug, Args)]

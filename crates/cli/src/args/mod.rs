@@ -1,6 +1,7 @@
 //! Definition of the command line and its help. The modules in `cmd` execute the commands.
 
 pub(crate) mod cluster;
+pub(crate) mod doctor;
 pub(crate) mod identity;
 pub(crate) mod local_cluster;
 #[cfg(test)]
@@ -177,6 +178,8 @@ pub(crate) enum Command {
     Nodes(cluster::NodesArgs),
     /// Add, remove or replace coordinators while the cluster works
     Admin(cluster::AdminArgs),
+    /// Check that this machine is fit for a coordinator or a worker
+    Doctor(doctor::DoctorArgs),
     /// Watch the health of a cluster
     Monitor(monitor::MonitorArgs),
     /// Diagnose a cluster, and repair it

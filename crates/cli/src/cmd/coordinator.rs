@@ -1,7 +1,8 @@
 //! `muster coordinator`: runs one node of a cluster, or the only one.
 
 mod exposure;
-mod settings;
+mod reload;
+pub(super) mod settings;
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +11,7 @@ use std::time::Duration;
 
 use muster_client::{Access, channel_tcp};
 use muster_coordinator::listen::{Callers, DialTcp, DialTls, accept};
-use muster_coordinator::{Audit, Channels, Config, Coordinator, ProcessGauges};
+use muster_coordinator::{Audit, Channels, Config, Coordinator, Guard, ProcessGauges};
 use muster_identity::Tls;
 use muster_raft::{Formation, Leadership, PeerAddress, RaftHandle, RaftOptions, RealDisk};
 use tokio::net::TcpListener;
@@ -33,6 +34,7 @@ use crate::host::serving;
 use crate::limits::HAND_OVER_MAX;
 use crate::logging::{self, LogLevel};
 use crate::out;
+use crate::service::{self, Service};
 
 /// Connects to the other coordinators with this node's certificate, without a token.
 #[derive(Debug)]
@@ -45,13 +47,39 @@ impl Channels for ToNodes {
 }
 
 pub(crate) async fn coordinator(context: &Context, args: &CoordinatorArgs) -> CommandResult {
-    let flag = args.log_level;
-    let args = &settings::settle(args, &context.global)?;
-    let _logging = logging::begin(flag, Some(args.log_level.unwrap_or(LogLevel::Warn)))?;
-    let tls = access::tls(&args.access)?;
-    let peers = peers(args, tls.is_some())?;
-    exposure::check(args, &peers, tls.as_deref())?;
-    let guard = exposure::guard(args, tls.as_deref())?;
+    let settings = settings::settle(args, &context.global)?;
+    let logging = logging::begin(args.log_level, settings.log_level.or(Some(LogLevel::Warn)), settings.log_format)?;
+    let reload =
+        |tls: Option<&Tls>| reload::reload(&settings, &settings::settle(args, &context.global)?, tls, &logging);
+    let ended = Box::pin(serve(context, &settings, reload)).await;
+    logging.end(ended)
+}
+
+/// The parts of a coordinator's settings that decide whom it talks to.
+pub(super) struct Network {
+    pub(super) tls: Option<Arc<Tls>>,
+    pub(super) peers: Vec<PeerAddress>,
+    guard: Option<Arc<Guard>>,
+}
+
+impl Network {
+    /// Reads certificates and tokens, and checks that they match the addresses.
+    pub(super) fn load(args: &Settings) -> Result<Self, Failure> {
+        let tls = access::tls(&args.access)?;
+        let peers = peers(args, tls.is_some())?;
+        exposure::check(args, &peers, tls.as_deref())?;
+        let guard = exposure::guard(args, tls.as_deref())?;
+        Ok(Self { tls, peers, guard })
+    }
+}
+
+async fn serve(
+    context: &Context,
+    args: &Settings,
+    reload: impl Fn(Option<&Tls>) -> Result<String, Failure>,
+) -> CommandResult {
+    let service = Service::new()?;
+    let Network { tls, peers, guard } = Network::load(args)?;
     let (place, _lock) = own_dir::open(args.data_dir.as_deref(), Kind::Coordinator, &args.node_id)?;
     let listener = TcpListener::bind(args.listen).await;
     let listener = listener.map_err(|error| Failure::cluster(format!("cannot listen on {}: {error}", args.listen)))?;
@@ -71,7 +99,7 @@ pub(crate) async fn coordinator(context: &Context, args: &CoordinatorArgs) -> Co
     config.channels = Some(Arc::new(ToNodes(access)));
     config.guard = guard;
     config.allowed_hosts = args.allow_host.iter().chain(&args.advertise).cloned().collect();
-    config.tls = tls;
+    config.tls.clone_from(&tls);
     let audit = Audit::open(&args.node_id, &place.data.audit());
     config.audit = Some(Arc::new(audit.map_err(|error| place.unusable(&error))?));
     config.remote_outputs = true;
@@ -84,14 +112,20 @@ pub(crate) async fn coordinator(context: &Context, args: &CoordinatorArgs) -> Co
     let serving = serving::begin(&coordinator, incoming).map_err(no_threads)?;
     say(context, &format!("node {} listens on {listen} · data in {}", args.node_id, place.data.root().display()));
     say(context, &format!("workers: {timing}"));
-    let ended = run(context, &raft, &coordinator).await;
+    let ended = tokio::select! {
+        // `run` must handle SIGTERM before the service counts as ready.
+        biased;
+        ended = run(context, &raft, &coordinator) => ended,
+        never = service.run(async || coordinator.check_alive(), || reload(tls.as_deref())) => match never {},
+    };
+    service::stopping();
     if ended.is_ok() {
         hand_over(context, &raft).await;
     }
     coordinator.shutdown().await;
     serving.ended().await;
     if let Err(error) = raft.shutdown().await {
-        out::complain(&format!("the log was not closed cleanly: {error}; everything acknowledged is in it"));
+        logging::failure(&format!("the log was not closed cleanly: {error}; everything acknowledged is in it"));
     }
     ended
 }
@@ -162,7 +196,10 @@ async fn start_raft(
 }
 
 fn say(context: &Context, line: &str) {
-    if context.json() {
+    service::status(line);
+    if logging::is_json() {
+        logging::status(line);
+    } else if context.json() {
         // A coordinator continues even if the reader of its output has gone away.
         let _ = out::put_json("coordinator", serde_json::json!({ "text": line }));
     } else {

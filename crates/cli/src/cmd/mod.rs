@@ -10,6 +10,7 @@ mod certs;
 mod cluster;
 mod completions;
 mod coordinator;
+mod doctor;
 mod draft;
 mod drain;
 pub(crate) mod ended;
@@ -111,6 +112,7 @@ pub(crate) async fn run(cli: Cli) -> CommandResult {
         Command::Admin(args) => nodes::admin(&context, args).await,
         Command::Monitor(args) => Box::pin(monitor::monitor(&context, &args)).await,
         Command::Recover(args) => Box::pin(recover::recover(&context, &args)).await,
+        Command::Doctor(args) => Box::pin(doctor::doctor(&context, &args)).await,
         Command::Certs(args) => certs::certs(&context, args),
         Command::Token(args) => token::token(&context, args).await,
         Command::Workers(args) => workers::workers(&context, &args).await,

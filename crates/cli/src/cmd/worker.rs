@@ -1,15 +1,16 @@
 //! `muster worker`: executes the tasks that a cluster leases to this machine.
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use muster_client::Access;
 use muster_core::limits::SESSION_LEASES_MAX;
-use muster_identity::{CertificateRole, Holder};
+use muster_identity::{CertificateRole, Holder, Tls};
 use muster_proto::resource::{CPU, amount_of};
 use muster_proto::v1::{KeyValue, Resource};
 use muster_worker::{Control, Messenger, WorkerConfig};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::Context;
 use crate::args::cluster::WorkerArgs;
@@ -22,10 +23,16 @@ use crate::host::own_dir::{self, Kind};
 use crate::limits::{CONTROL_MAX, SLOTS_MAX};
 use crate::logging::{self, LogLevel};
 use crate::out;
+use crate::service::{self, Service};
 
 pub(crate) async fn worker(context: &Context, args: &WorkerArgs) -> CommandResult {
-    let _logging = logging::begin(args.log_level, Some(LogLevel::Warn))?;
+    let logging = logging::begin(args.log_level, Some(LogLevel::Warn), args.log_format.unwrap_or_default())?;
+    logging.end(Box::pin(start(context, args)).await)
+}
+
+async fn start(context: &Context, args: &WorkerArgs) -> CommandResult {
     let access = access(&context.global.access)?;
+    let tls = access.tls().cloned();
     let certified = certified(&access)?;
     // If the worker sent a token, the token would count instead of the certificate.
     let bearer = if certified.is_some() { None } else { access.bearer() };
@@ -47,35 +54,70 @@ pub(crate) async fn worker(context: &Context, args: &WorkerArgs) -> CommandResul
     }
     let (place, _lock) = own_dir::open(context.global.data_dir.as_deref(), Kind::Worker, &name)?;
     let config = WorkerConfig { bearer, ..config(args, &name, &place)? };
+    work(config, &endpoints, tls.as_deref(), args.drain_timeout).await
+}
+
+/// Runs the worker until a signal stops it.
+async fn work(
+    config: WorkerConfig,
+    endpoints: &Endpoints,
+    tls: Option<&Tls>,
+    drain: Option<Duration>,
+) -> CommandResult {
+    let service = Service::new()?;
     let channels = endpoints.channels().map_err(|error| Failure::usage(error.to_string()))?;
     let refused = |error| Failure::cluster(format!("signals cannot be received: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
     let (control, controlled) = mpsc::channel(CONTROL_MAX);
-    let drain = args.drain_timeout;
-    let stop = async move {
+    let stop = async {
         tokio::select! {
             _ = interrupt.recv() => return,
             _ = terminate.recv() => {}
         }
+        service::stopping();
         let Some(drain) = drain else { return };
         if control.send(Control::Retire).await.is_err() {
             return;
         }
-        out::complain(&format!("stopping: running tasks may finish within {}", humantime::format_duration(drain)));
+        let line = format!("stopping: running tasks may finish within {}", humantime::format_duration(drain));
+        if logging::is_json() {
+            logging::status(&line)
+        } else {
+            out::complain(&line)
+        }
         tokio::select! {
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
             () = tokio::time::sleep(drain) => {}
         }
     };
-    let slots = config.slots;
-    // A worker continues even if the reader of its output has gone away.
-    let _ = out::put(&format!("worker {name} · {slots} slots · connects to {}\n", endpoints.addresses().join(", ")));
-    muster_worker::run(config, channels, controlled, stop)
-        .await
-        .map_err(|error| Failure::cluster(error.to_string()))?;
-    Ok(OK)
+    let line =
+        format!("worker {} · {} slots · connects to {}", config.name, config.slots, endpoints.addresses().join(", "));
+    service::status(&line);
+    if logging::is_json() {
+        logging::status(&line);
+    } else {
+        // A worker continues even if the reader of its output has gone away.
+        let _ = out::put(&format!("{line}\n"));
+    }
+    let reload = || match tls {
+        Some(tls) => tls.reload().map(|()| "reloaded the certificates".to_owned()).map_err(Failure::usage),
+        None => Ok("nothing to reload: this worker uses no certificates".to_owned()),
+    };
+    tokio::select! {
+        ended = Box::pin(muster_worker::run(config, channels, controlled, stop)) => {
+            ended.map(|()| OK).map_err(|error| Failure::cluster(error.to_string()))
+        }
+        never = service.run(async || ping(&control).await, reload) => match never {},
+    }
+}
+
+/// Waits until the worker's main loop answers.
+async fn ping(control: &mpsc::Sender<Control>) -> Result<(), String> {
+    let (answer, answered) = oneshot::channel();
+    let is_alive = control.send(Control::Ping(answer)).await.is_ok() && answered.await.is_ok();
+    if is_alive { Ok(()) } else { Err("the main loop has ended".into()) }
 }
 
 /// Returns the name in the worker's certificate. Over TLS, a worker is identified by a certificate, or by a token with

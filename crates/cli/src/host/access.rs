@@ -1,7 +1,6 @@
 //! Loads the credentials that this process presents to coordinators, from the files and variables behind `--tls-ca` and
 //! related options.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -63,7 +62,7 @@ pub(crate) fn access(args: &AccessArgs) -> Result<Access, Failure> {
 
 fn read_token(path: &Path) -> Result<String, String> {
     let metadata = std::fs::metadata(path).map_err(|error| error.to_string())?;
-    if metadata.mode() & 0o077 != 0 {
+    if !muster_identity::is_private(&metadata) {
         return Err(format!("other users can read it: chmod 600 {}", path.display()));
     }
     let no_token = || "it does not contain a token".to_owned();

@@ -83,6 +83,14 @@ fn sweep(parent: &Path) {
     }
 }
 
+/// Returns the directory of a process's control group; `None` without cgroup version 2.
+///
+/// # Errors
+/// Fails if `/proc` does not show the process.
+pub fn cgroup_of(pid: u32) -> io::Result<Option<PathBuf>> {
+    Ok(own_group(&fs::read_to_string("/proc/self/mountinfo")?, &fs::read_to_string(format!("/proc/{pid}/cgroup"))?))
+}
+
 /// Returns the directory of the calling process's group; `None` without version 2.
 fn own_group(mountinfo: &str, own: &str) -> Option<PathBuf> {
     let inside = own.lines().find_map(|line| line.strip_prefix("0::"))?;

@@ -19,7 +19,7 @@ use crate::limits::{
     CONFIG_FILE_BYTES_MAX, ELECTION_TIMEOUT_MS_MAX, ELECTION_TIMEOUT_MS_MIN, HEARTBEAT_INTERVAL_MS_MAX,
     HEARTBEAT_INTERVAL_MS_MIN, MEMORY_LIMIT_MIN, WORKER_TIMEOUT_ELECTIONS_MIN, WORKER_TIMEOUT_MAX, WORKER_TIMEOUT_MIN,
 };
-use crate::logging::LogLevel;
+use crate::logging::{LogFormat, LogLevel};
 
 /// Default address on which a coordinator listens.
 const LISTEN: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 8080);
@@ -40,6 +40,7 @@ pub(crate) struct Settings {
     pub(crate) memory_limit: Option<ByteSize>,
     /// Log level from the file. The flag and `MUSTER_LOG` take precedence.
     pub(crate) log_level: Option<LogLevel>,
+    pub(crate) log_format: LogFormat,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) access: AccessArgs,
 }
@@ -62,13 +63,14 @@ struct NodeFile {
     worker_timeout: Option<Duration>,
     memory_limit: Option<ByteSize>,
     log_level: Option<LogLevel>,
+    log_format: Option<LogFormat>,
     data_dir: Option<PathBuf>,
     tls_ca: Option<PathBuf>,
     tls_cert: Option<PathBuf>,
     tls_key: Option<PathBuf>,
 }
 
-const KEYS: [&str; 18] = [
+const KEYS: [&str; 19] = [
     "advertise",
     "allow-host",
     "data-dir",
@@ -78,6 +80,7 @@ const KEYS: [&str; 18] = [
     "heartbeat-interval",
     "insecure",
     "listen",
+    "log-format",
     "log-level",
     "memory-limit",
     "node-id",
@@ -109,6 +112,7 @@ impl NodeFile {
         };
         let listen = file.setting("listen")?.map(|text| value::listen(&text));
         let level = file.setting("log-level")?.map(|text| LogLevel::from_str(&text, true));
+        let format = file.setting("log-format")?.map(|text| LogFormat::from_str(&text, true));
         let levels = "must be off, error, warn, info, debug or trace";
         Ok(Self {
             node_id: file.setting("node-id")?,
@@ -125,6 +129,7 @@ impl NodeFile {
             worker_timeout: file.duration("worker-timeout")?,
             memory_limit: file.size("memory-limit", MEMORY_LIMIT_MIN)?,
             log_level: level.transpose().map_err(|_| file.wrong("log-level", levels))?,
+            log_format: format.transpose().map_err(|_| file.wrong("log-format", "must be text or json"))?,
             data_dir: file.file("data-dir")?,
             tls_ca: file.file("tls-ca")?,
             tls_cert: file.file("tls-cert")?,
@@ -168,6 +173,7 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         worker_timeout: args.worker_timeout.or(file.worker_timeout).unwrap_or(Duration::from_millis(LEASE_TTL_MS)),
         memory_limit: args.memory_limit.or(file.memory_limit),
         log_level: file.log_level,
+        log_format: args.log_format.or(file.log_format).unwrap_or_default(),
         data_dir: global.data_dir.clone().or(file.data_dir),
         access: AccessArgs {
             tls_ca: access.tls_ca.clone().or(file.tls_ca),

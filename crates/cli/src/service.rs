@@ -1,0 +1,76 @@
+//! Cooperates with a service manager: readiness, status and watchdog by sd_notify(3), and reloading on SIGHUP.
+
+use std::convert::Infallible;
+use std::io::{self, IsTerminal};
+
+use sd_notify::NotifyState;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use crate::exit_code::Failure;
+use crate::logging;
+
+/// Signs of life within one watchdog timeout, so that a late one does no harm.
+const PINGS_PER_TIMEOUT: u32 = 3;
+
+/// A coordinator or a worker, as its service manager sees it.
+pub(crate) struct Service {
+    hangup: Option<Signal>,
+}
+
+impl Service {
+    /// Takes over SIGHUP, except on a terminal. There it means that the terminal was closed, and ends the process.
+    pub(crate) fn new() -> Result<Self, Failure> {
+        let on_terminal = io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal();
+        let hangup = (!on_terminal).then(|| signal(SignalKind::hangup())).transpose();
+        Ok(Self { hangup: hangup.map_err(|error| Failure::cluster(format!("cannot receive SIGHUP: {error}")))? })
+    }
+
+    /// Reports readiness and feeds the watchdog while `check` succeeds. Calls `reload` at each SIGHUP.
+    pub(crate) async fn run(
+        self,
+        check: impl AsyncFn() -> Result<(), String>,
+        reload: impl Fn() -> Result<String, Failure>,
+    ) -> Infallible {
+        tokio::join!(report_health(check), self.reload_on_hangup(reload));
+        std::future::pending().await
+    }
+
+    async fn reload_on_hangup(self, reload: impl Fn() -> Result<String, Failure>) {
+        let Some(mut hangup) = self.hangup else { return };
+        while hangup.recv().await.is_some() {
+            match reload() {
+                Ok(done) => logging::status(&done),
+                Err(failure) => logging::failure(&format!("cannot reload: {failure}")),
+            }
+        }
+    }
+}
+
+async fn report_health(check: impl AsyncFn() -> Result<(), String>) {
+    let mut ready = Some(NotifyState::Ready);
+    loop {
+        match check().await {
+            Ok(()) => notify(ready.take().unwrap_or(NotifyState::Watchdog)),
+            Err(why) => tracing::error!("sent no sign of life to the service manager: {why}"),
+        }
+        let Some(timeout) = sd_notify::watchdog_enabled() else { return };
+        tokio::time::sleep(timeout / PINGS_PER_TIMEOUT).await;
+    }
+}
+
+/// Sets the line that `systemctl status` shows.
+pub(crate) fn status(line: &str) {
+    // A line end would begin another message.
+    notify(NotifyState::Status(&line.replace(['\n', '\r'], " ")));
+}
+
+/// Reports that the shutdown has begun.
+pub(crate) fn stopping() {
+    notify(NotifyState::Stopping);
+}
+
+fn notify(state: NotifyState<'_>) {
+    if let Err(error) = sd_notify::notify(&[state]) {
+        tracing::warn!(%error, "cannot reach the service manager at NOTIFY_SOCKET");
+    }
+}

@@ -1,0 +1,19 @@
+//! Tests the audit trail of real coordinators.
+
+use crate::support::nodes::Nodes;
+use crate::support::{Sandbox, until};
+
+#[test]
+fn audit_names_each_step_and_the_local_user() {
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let _worker = nodes.worker(&sandbox, "w", "--slots 1");
+    sandbox.write("jobs.txt", "true\n");
+    sandbox.run(&nodes.line("run --cmds jobs.txt --run-id night")).exits(0);
+    let rows = || sandbox.json("audit n0 --data-dir data-n0 --output json");
+    until(|| rows().len() >= 3, || format!("{:?}", rows()));
+    let user = format!("local user {}", rustix::process::geteuid().as_raw());
+    for (row, call) in rows().iter().zip(["Runs/Open", "Runs/AddStream", "Runs/Seal"]) {
+        assert_eq!([&row["call"], &row["who"], &row["about"], &row["answer"]], [call, &user, "night", "done"]);
+    }
+}
