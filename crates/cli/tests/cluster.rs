@@ -23,6 +23,8 @@ mod reading;
 mod recover;
 #[path = "cluster/refusals.rs"]
 mod refusals;
+#[path = "cluster/removed.rs"]
+mod removed;
 #[path = "cluster/rig.rs"]
 mod rig;
 #[path = "cluster/service.rs"]

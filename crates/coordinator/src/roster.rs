@@ -50,6 +50,11 @@ impl Roster {
         self.refresh(consensus, clock).into_iter().filter_map(row).collect()
     }
 
+    /// Notes the current members at once, so that a node that has only just joined is known after its removal.
+    pub(crate) fn note_members(&self, consensus: &dyn Consensus, clock: &dyn Clock) {
+        self.refresh(consensus, clock);
+    }
+
     fn refresh(&self, consensus: &dyn Consensus, clock: &dyn Clock) -> Vec<Entry> {
         let mut entries = self.0.lock();
         let members = consensus.members().into_iter().map(|member| Entry {

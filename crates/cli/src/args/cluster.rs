@@ -148,6 +148,9 @@ pub(crate) struct NodesArgs {
     /// Show a checksum of each node's state; nodes at the same applied entry must match
     #[arg(long)]
     pub(crate) checksum: bool,
+    /// Add nodes removed in the last 7 days to JSON output; the table always has them
+    #[arg(long)]
+    pub(crate) removed: bool,
     #[command(flatten)]
     pub(crate) freshness: FreshnessArgs,
 }

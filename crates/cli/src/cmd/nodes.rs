@@ -1,8 +1,12 @@
 //! `muster nodes` and `muster admin`: show and manage the coordinators of a cluster.
 
+use std::collections::BTreeMap;
+
 use muster_client::ClientError;
 use muster_proto::v1::cluster_change::Kind;
-use muster_proto::v1::{AddNode, ChecksumReply, ClusterChange, NodesReply, RemoveNode, TakeSnapshot, TransferLeader};
+use muster_proto::v1::{
+    AddNode, ChecksumReply, ClusterChange, NodesReply, RemoveNode, RemovedNode, TakeSnapshot, TransferLeader,
+};
 use muster_report::node_json::{MemberView, NodeJson};
 
 use super::Context;
@@ -52,6 +56,15 @@ pub(crate) async fn nodes(context: &Context, args: &NodesArgs) -> CommandResult 
                 ReadJson { body: NodeJson::new(one, &best.leader, endpoints.scheme()), stale_as_of },
             )?;
         }
+        for node in removed(&seen).filter(|_| args.removed) {
+            let body = serde_json::json!({
+                "id": node.name,
+                "url": format!("{}://{}", endpoints.scheme(), node.address),
+                "incarnation": node.incarnation,
+                "removed_wall_ms": node.removed_wall_ms,
+            });
+            out::put_json("removed_node", body)?;
+        }
         return Ok(OK);
     }
     out::put(&(table(&seen, &best).show(context.screen.columns, context.screen.style) + &age(stale_as_of)))?;
@@ -73,6 +86,13 @@ async fn first_member(endpoints: &Endpoints) -> Result<NodesReply, ClientError> 
         }
     }
     Ok(first)
+}
+
+/// Returns the former members that any member remembers, by name.
+fn removed(seen: &[MemberView]) -> impl Iterator<Item = &RemovedNode> {
+    let remembered = seen.iter().flat_map(|one| &one.said).flat_map(|said| &said.removed);
+    let former = remembered.filter(|node| seen.iter().all(|member| member.row.name != node.name));
+    former.map(|node| (&node.name, node)).collect::<BTreeMap<_, _>>().into_values()
 }
 
 async fn ask(endpoints: &Endpoints, address: &str) -> Result<NodesReply, ClientError> {
@@ -114,6 +134,10 @@ fn table(seen: &[MemberView], best: &NodesReply) -> Table<7> {
             number(said.map(|said| last.saturating_sub(said.applied_index))),
             state,
         ]);
+    }
+    for node in removed(seen) {
+        let row = [&node.name, &node.address, "removed", "-", "-", "-", "no longer a member"];
+        table.push(row.map(|text| sanitise::line(text).into_owned()));
     }
     table
 }

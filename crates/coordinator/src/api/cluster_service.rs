@@ -41,6 +41,7 @@ impl Cluster for ClusterService {
         self.shared.check_leads()?;
         let change = understood(request.into_inner())?;
         tracing::info!(?change, "cluster change requested");
+        self.shared.roster.note_members(self.shared.consensus.as_ref(), self.shared.config.clock.as_ref());
         match self.shared.consensus.change(change).await {
             Ok(done) => Ok(Response::new(ClusterChangeReply { done })),
             Err(error @ ChangeError::NotLeader) => Err(retryable(Status::unavailable(error.to_string()))),
