@@ -70,6 +70,7 @@ spec:
             - --listen=0.0.0.0:8080
             - --advertise=$(POD).muster:8080
             - --peers=muster-0.muster:8080,muster-1.muster:8080,muster-2.muster:8080
+            - --allow-host=muster-api
             - --data-dir=/var/lib/muster/data
             - --tls-ca=/etc/muster/ca.pem
             - --tls-cert=/etc/muster/$(POD).pem
