@@ -2,16 +2,17 @@
 
 /// Large and rare fields. Without a box, each task and command would be several times as large. Millions of these are
 /// moved and kept.
-const BOXED: [&str; 5] = [
+const BOXED: [&str; 6] = [
     ".muster.v1.TaskSpec.quarantine",
     ".muster.v1.TaskSpec.retry_rules",
     ".muster.v1.AttemptReport.cause",
     ".muster.v1.Command.kind.open_run",
     ".muster.v1.Command.kind.register_worker",
+    ".muster.v1.Command.kind.record_backup",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files = ["types", "command", "api", "worker", "snapshot", "workspace"]
+    let files = ["types", "backup", "command", "api", "worker", "snapshot", "workspace"]
         .map(|name| format!("proto/muster/v1/{name}.proto"));
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;

@@ -137,6 +137,10 @@ const _: () = {
 pub(crate) const ENDPOINTS_MAX: usize = 32;
 /// Maximum time that a stopping leader waits for another coordinator to take over.
 pub(crate) const HAND_OVER_MAX: Duration = Duration::from_secs(3);
+/// Longest wait for the first backup of a new schedule.
+pub(crate) const BACKUP_FIRST_MAX: Duration = Duration::from_secs(600);
+/// Time between two checks for that backup.
+pub(crate) const BACKUP_POLL: Duration = Duration::from_millis(200);
 /// Largest size of the file given with `--token-file`.
 pub(crate) const TOKEN_TEXT_BYTES_MAX: u64 = 4 << 10;
 /// Largest number of coordinators of `muster cluster`.

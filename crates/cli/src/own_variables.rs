@@ -9,9 +9,10 @@ use muster_input::setting;
 use crate::exit_code::Failure;
 
 /// Names of all variables that are settings. Muster sets other variables with similar names for the tests that it runs.
-const NAMES: [&str; 23] = [
+const NAMES: [&str; 24] = [
     "MUSTER_ADVERTISE",
     "MUSTER_ALLOW_HOST",
+    "MUSTER_BACKUP_STORE",
     "MUSTER_CLUSTER",
     "MUSTER_CLUSTER_DIR",
     "MUSTER_CONFIG",

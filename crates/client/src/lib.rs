@@ -8,6 +8,7 @@
 mod access;
 mod adding;
 pub mod backoff;
+mod backups;
 mod blobs;
 mod breaker;
 mod client;
@@ -23,6 +24,7 @@ pub mod watch;
 
 pub use access::Access;
 pub use backoff::{Backoff, RetryPolicy};
+pub use backups::BackupReader;
 pub use breaker::{Breaker, Circuit};
 pub use client::Client;
 pub use connect::{channel_tcp, connect_unix};

@@ -47,6 +47,8 @@ pub struct Config {
     pub tls: Option<Arc<Tls>>,
     /// Audit trail that records changes and their callers.
     pub audit: Option<Arc<Audit>>,
+    /// Store for the scheduled backups that this node makes.
+    pub backup_store: Option<muster_backup::Location>,
     /// Maximum total size of the blobs on this node.
     pub blobs_bytes_max: u64,
     /// Interval between checks for missing and unneeded blobs.
@@ -77,6 +79,7 @@ impl Config {
             allowed_hosts: Vec::new(),
             tls: None,
             audit: None,
+            backup_store: None,
             blobs_bytes_max: BLOBS_BYTES_MAX,
             blobs_tended: Duration::from_millis(BLOBS_TENDED_MS),
             blobs_kept: Duration::from_millis(BLOBS_KEPT_MS),

@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 
 use crate::api::refusal::End;
 use crate::auth::certificate;
+use crate::backups::schedule;
 use crate::blobs::maintenance::maintain;
 use crate::comparison::{self, compare};
 use crate::config::{Config, LocalRecovery};
@@ -71,6 +72,7 @@ pub async fn start(
     let main_loop = MainLoop::new(Arc::clone(&shared), recovery);
     let main_loop = tokio::spawn(main_loop.run(sources));
     tokio::spawn(maintain(Arc::clone(&shared)));
+    tokio::spawn(schedule::follow(Arc::clone(&shared)));
     tokio::spawn(compare(Arc::clone(&shared)));
     if shared.config.tls.is_some() {
         tokio::spawn(certificate::watch(Arc::clone(&shared)));

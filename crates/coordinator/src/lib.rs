@@ -10,6 +10,7 @@
 //! | [`watch`], [`output`] | streams of results and of test output to clients |
 //! | [`archive`] | files of finished runs |
 //! | [`blobs`] | data outside the log, on a majority of the nodes |
+//! | [`backups`] | backups for clients, and by schedule |
 //! | [`comparison`] | the check that all nodes have the same state |
 //! | [`pages`] | `/metrics`, `/livez`, `/readyz` |
 //! | [`web`] | the HTTP API and the web page |
@@ -20,6 +21,7 @@
 mod api;
 pub mod archive;
 mod auth;
+mod backups;
 mod blobs;
 mod checksums;
 mod clock;

@@ -158,6 +158,18 @@ pub const BLOBS_BYTES_MAX: u64 = 64 << 30;
 pub const BLOBS_MAX: usize = 1_000_000;
 /// Interval between checks for missing and unneeded blobs, in milliseconds.
 pub const BLOBS_TENDED_MS: u64 = 60_000;
+/// Time between two checks whether a scheduled backup is due.
+pub const BACKUP_CHECK_MS: u64 = 1_000;
+/// Time after which a failed backup is tried again, unless the schedule is faster.
+pub const BACKUP_RETRY_MS: u64 = 300_000;
+/// Longest wait for one node's scheduled backup. The leader then asks the next node.
+pub const BACKUP_MS_MAX: u64 = 2 * 3_600_000;
+/// Backups that one node sends to clients at once.
+pub const BACKUP_EXPORTS_MAX: usize = 2;
+/// Longest time in which a client reads nothing of a backup. It may be uploading a part.
+pub const BACKUP_STALL_MS_MAX: u64 = 300_000;
+/// Space above the reserve of the data directory that a scheduled backup leaves free.
+pub const BACKUP_DISK_MARGIN_BYTES: u64 = 64 << 20;
 /// Time that an unreferenced blob is kept after it was last uploaded or requested, in milliseconds.
 pub const BLOBS_KEPT_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Maximum number of client uploads at one time. The same limit applies separately to copies from other nodes. Further

@@ -50,6 +50,8 @@ pub(crate) struct Shared {
     pub(crate) admission: Admission,
     pub(crate) counters: Counters,
     pub(crate) checksums: Checksums,
+    /// Held while this node makes a scheduled backup.
+    pub(crate) backup_turn: Arc<tokio::sync::Mutex<()>>,
     pub(crate) add_streams: Arc<Places>,
     pub(crate) watches: Arc<Places>,
     pub(crate) output_streams: Arc<Places>,
@@ -75,6 +77,7 @@ impl Shared {
             admission: Admission::new(node.clone()),
             counters: Counters::new(config.clock.monotonic()),
             checksums: Checksums::default(),
+            backup_turn: Arc::default(),
             node,
             pool,
             blobs,

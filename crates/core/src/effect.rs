@@ -80,6 +80,13 @@ pub enum Refusal {
     Exhausted(String),
 }
 
+impl Refusal {
+    /// Returns the refusal of a command that the format of its entry does not have.
+    pub fn too_new() -> Self {
+        Self::Precondition("a coordinator runs an older muster that does not support this: upgrade it first".into())
+    }
+}
+
 /// Action that the leader must take after apply. The state is correct without it: a new leader derives its own effects
 /// from the state.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -117,6 +117,7 @@ impl Stored {
             circuits: self.circuits.iter().map(|(worker, circuit)| circuit_record(worker, circuit)).collect(),
             tenants: self.tenants.iter().map(|(name, tenant)| tenant_record(name, tenant)).collect(),
             tokens: self.tokens.values().cloned().collect(),
+            backups: self.backups.as_deref().cloned(),
             totals: Some(self.totals.clone()),
         }
     }
@@ -349,6 +350,7 @@ impl Reader {
         self.stored.tenants = Arc::new(header.tenants.into_iter().map(tenant_of).collect());
         let tokens = header.tokens.into_iter().map(|token| (token.sha256.clone(), token));
         self.stored.tokens = Arc::new(tokens.collect());
+        self.stored.backups = header.backups.map(Arc::new);
         self.stored.totals = header.totals.unwrap_or_default();
         self.has_header = true;
         self.count(bytes);

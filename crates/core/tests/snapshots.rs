@@ -73,3 +73,37 @@ fn a_damaged_snapshot_is_refused() {
         }
     }
 }
+
+fn backup_schedule(every_s: u64, keep: u32) -> command::Kind {
+    command::Kind::SetBackupSchedule(SetBackupSchedule { schedule: Some(BackupSchedule { every_s, keep }) })
+}
+
+fn backup_outcome(index: Option<u64>, failure: &str) -> command::Kind {
+    let backup = index.map(|index| BackupRecord { index, ..Default::default() });
+    command::Kind::RecordBackup(Box::new(RecordBackup { backup, attempt_ms: 5, failure: failure.into() }))
+}
+
+#[test]
+fn snapshot_keeps_schedule_and_newest_backup() {
+    let mut world = World::with_tasks(&["a"]);
+    world.apply(backup_schedule(60, 2)).expect("valid");
+    for (index, failure) in [(Some(3), ""), (Some(2), ""), (None, "full")] {
+        world.apply(backup_outcome(index, failure)).expect("valid");
+    }
+    let restored = muster_core::State::from_snapshot_records(world.state.snapshot_records()).expect("restored");
+    let backups = restored.backups().expect("kept").clone();
+    assert_eq!(backups.schedule, Some(BackupSchedule { every_s: 60, keep: 2 }));
+    assert_eq!((backups.last.map(|last| last.index), backups.failure.as_str()), (Some(3), "full"));
+}
+
+#[test]
+fn refused_backup_commands_leave_no_state() {
+    let long = backup_outcome(None, &"x".repeat(5_000));
+    let invalid = [backup_schedule(0, 1), backup_schedule(1, 0), backup_outcome(Some(9), ""), long];
+    let too_new = [1, 2].into_iter().flat_map(|old| [(old, backup_schedule(1, 1)), (old, backup_outcome(None, ""))]);
+    for (format, command) in too_new.chain(invalid.map(|command| (3, command))) {
+        let mut world = World { format, ..World::new() };
+        assert!(world.apply(command).is_err());
+        assert_eq!(world.state.backups(), None);
+    }
+}

@@ -158,6 +158,11 @@ impl DataDir {
         [self.raft(), self.outputs(), self.all_metrics(), self.spools(), self.blobs(), self.workspaces()]
     }
 
+    /// Returns the directory in which a coordinator restores a scheduled backup to verify it.
+    pub fn backup_trial(&self) -> PathBuf {
+        self.tmp().join("backup")
+    }
+
     /// Returns the directory for temporary files that are later moved to their final place.
     pub fn tmp(&self) -> PathBuf {
         self.root.join("tmp")

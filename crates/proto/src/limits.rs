@@ -69,6 +69,12 @@ pub const WORKSPACE_PREPARE_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of output parts requested from a worker at the same time. It is low because they share a stream with
 /// the worker's heartbeats.
 pub const OUTPUT_READS_MAX: usize = 4;
+/// Longest time between scheduled backups, in seconds.
+pub const BACKUP_EVERY_S_MAX: u64 = 366 * 24 * 3_600;
+/// Most backups that retention can keep.
+pub const BACKUP_KEEP_MAX: u32 = 10_000;
+/// Longest location or error of a backup in the state. No path is longer.
+pub const BACKUP_TEXT_BYTES_MAX: usize = 4 << 10;
 
 const _: () = {
     assert!(BLOB_CHUNK_BYTES_MAX < MESSAGE_BYTES_MAX && BLOBS_ASKED_MAX * 64 < MESSAGE_BYTES_MAX);

@@ -8,8 +8,11 @@
 //! |---|---|---|---|
 //! | log entry | 1 | 0.1.0 | first |
 //! | log entry | 2 | 0.1.0 | a report can end its run; how a runner starts its programs; causes, not sentences; tokens |
+//! | log entry | 3 | 0.1.0 | the schedule of backups, and their outcomes |
 //! | snapshot | 1 | 0.1.0 | first |
 //! | snapshot | 2 | 0.1.0 | has that of the newest log entry in it |
+//! | snapshot | 3 | 0.1.0 | the schedule of backups, and the last backup |
+//! | backup | 1 | 0.1.0 | first |
 //! | archive | 1 | 0.1.0 | first |
 //! | spool | 1 | 0.1.0 | first |
 //! | data directory | 1 | 0.1.0 | first |
@@ -18,11 +21,15 @@
 //! | list of tests in an output | 1 | 0.1.0 | first |
 //! | end of a framework in an output | 1 | 0.1.0 | first |
 
+use crate::v1::command::Kind;
+
 /// Version of [`crate::v1::LogEntry`]. Entries are written in the newest version that all members of the cluster can
 /// read.
-pub const LOG_ENTRY_FORMAT: u32 = 2;
+pub const LOG_ENTRY_FORMAT: u32 = 3;
 /// Version of snapshot files.
 pub const SNAPSHOT_FORMAT: u32 = LOG_ENTRY_FORMAT;
+/// Version of backup files.
+pub const BACKUP_FORMAT: u32 = 1;
 /// Version of a finished run's archive file.
 pub const ARCHIVE_FORMAT: u32 = 1;
 /// Version of a keeper's spool file.
@@ -37,3 +44,25 @@ pub const WORKSPACE_FORMAT: u32 = 1;
 pub const LISTED_FORMAT: u32 = 1;
 /// Version of a worker's record of how a framework ended.
 pub const SESSION_END_FORMAT: u32 = 1;
+
+/// Returns the first format of log entries that has this command.
+pub fn first_format(command: &Kind) -> u32 {
+    match command {
+        Kind::OpenRun(_)
+        | Kind::AddTasks(_)
+        | Kind::SealRun(_)
+        | Kind::CancelRun(_)
+        | Kind::ArchiveRun(_)
+        | Kind::RegisterWorker(_)
+        | Kind::WorkerLost(_)
+        | Kind::DrainWorker(_)
+        | Kind::GrantLeases(_)
+        | Kind::FinishAttempts(_)
+        | Kind::ExpireLeases(_)
+        | Kind::AdvanceTime(_)
+        | Kind::QuarantineWorker(_)
+        | Kind::SetTenant(_) => 1,
+        Kind::SetToken(_) | Kind::ForgetRuns(_) => 2,
+        Kind::SetBackupSchedule(_) | Kind::RecordBackup(_) => 3,
+    }
+}

@@ -5,7 +5,6 @@
 //! them. The node gets a new incarnation and the cluster a new id, so lost nodes cannot interfere if they return. Tasks
 //! that workers had leased are leased again. The old directory is kept beside the new one.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,9 +21,8 @@ use crate::identity::Identity;
 use crate::layout::Layout;
 use crate::machine::Replica;
 use crate::offline;
-use crate::snapshot_store::SnapshotStore;
-use crate::type_config::{LogId, Membership, RaftNode, StoredMembership, Vote};
-use crate::vote_file::VoteFile;
+use crate::seed::seed;
+use crate::type_config::LogId;
 
 /// Cluster information in the directory of a stopped node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,23 +65,9 @@ pub fn go_on_alone(raft_dir: &Path, disk: Arc<dyn Disk>, wall_ms: u64) -> Result
         // An interrupted attempt has left this directory.
         std::fs::remove_dir_all(&new_dir)?;
     }
-    let layout = Layout::new(&new_dir);
-    disk.create_dir_all(&layout.log())?;
-    disk.create_dir_all(&layout.snapshots())?;
-    let identity = Identity::mint(disk.as_ref(), &layout.identity(), &old.node)?.with_new_cluster()?;
-    identity.store(disk.as_ref(), &layout.identity())?;
-    // The term of a new leader must be higher than that of all earlier entries.
-    let votes = VoteFile::open(Arc::clone(&disk), layout.votes(), identity.incarnation, true, None)?;
-    votes.save(&Vote::new(term, identity.incarnation))?;
     let own = machine.membership.nodes().find(|(id, _)| **id == old.incarnation);
-    let own = own.map_or_else(|| RaftNode { name: old.node.clone(), ..RaftNode::default() }, |(_, node)| node.clone());
-    let voters = vec![BTreeSet::from([identity.incarnation])];
-    let membership = Membership::new(voters, BTreeMap::from([(identity.incarnation, own)]));
-    let membership = membership.map_err(|error| StartError::Identity(error.to_string()))?;
-    let (snapshots, _) = SnapshotStore::open(Arc::clone(&disk), &layout.snapshots(), None)?;
-    let stored = machine.state.stored();
-    snapshots.write(&next, &StoredMembership::new(Some(next), membership), stored.format(), stored.records())?;
-    disk.fsync_dir(&new_dir)?;
+    let address = own.map(|(_, node)| node.address.clone()).unwrap_or_default();
+    seed(&new_dir, &disk, NodeAddress { name: old.node, address }, &machine.state)?;
     // The exchange is atomic, so the directory always exists.
     renameat_with(CWD, &new_dir, CWD, raft_dir, RenameFlags::EXCHANGE).map_err(io::Error::from)?;
     disk.rename(&new_dir, &kept)?;

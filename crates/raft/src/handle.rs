@@ -20,6 +20,7 @@ use crate::blocking::blocking;
 use crate::close_log::close;
 use crate::error::ProposeError;
 use crate::failure::{Failure, StorageFailure};
+use crate::held_back::HeldBack;
 use crate::lease;
 use crate::limits::{
     ENTRY_BYTES_MAX, LEADING_POLL_MS, PEER_CONNECTIONS_MAX, PROPOSALS_IN_FLIGHT_BYTES_MAX, PURGE_PARTS, PURGE_PAUSE_MS,
@@ -150,6 +151,7 @@ impl RaftHandle {
     pub async fn propose(&self, mut entry: LogEntry) -> Result<(LogPosition, Applied), ProposeError> {
         let parts = &self.inner.parts;
         entry.format = self.format();
+        let held_back = HeldBack::take_from(&mut entry);
         let bytes = entry.encode_to_vec();
         if bytes.len() > ENTRY_BYTES_MAX {
             return Err(ProposeError::TooLarge { bytes: bytes.len(), max: ENTRY_BYTES_MAX });
@@ -157,7 +159,7 @@ impl RaftHandle {
         let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         let _share = self.inner.in_flight.acquire_many(size).await.map_err(|_| self.ended())?;
         match parts.raft.client_write(EntryBytes(bytes.into())).await {
-            Ok(written) => Ok((position(&written.log_id), written.data)),
+            Ok(written) => Ok((position(&written.log_id), held_back.refuse(written.data))),
             Err(RaftError::APIError(refusal)) => Err(refused(refusal)),
             Err(RaftError::Fatal(fatal)) => {
                 self.note_end(&fatal);

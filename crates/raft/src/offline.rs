@@ -6,7 +6,8 @@ use std::path::Path;
 use muster_core::{LogPosition, State};
 
 use crate::disk::Disk;
-use crate::error::ReadError;
+use crate::error::{ReadError, StartError};
+use crate::identity::Identity;
 use crate::layout::Layout;
 use crate::machine::Replica;
 use crate::snapshot_store;
@@ -30,6 +31,11 @@ pub fn read_state(raft_dir: &Path, disk: &dyn Disk) -> Result<(State, LogPositio
     let mut machine = loaded.machine;
     replay(&mut machine, &log)?;
     Ok((machine.state, machine.applied.as_ref().map(position).unwrap_or_default()))
+}
+
+/// Returns the name of the node in `raft_dir`, and the id of its cluster if it has one.
+pub fn read_names(raft_dir: &Path, disk: &dyn Disk) -> Result<(String, Option<u128>), StartError> {
+    Identity::read(disk, &Layout::new(raft_dir).identity()).map(|identity| (identity.node, identity.cluster))
 }
 
 /// Like [`read_state`], but includes every entry in the log, committed or not.

@@ -1,6 +1,7 @@
 //! Views of runs that the terminal, the files and the HTTP API share. Nothing here reads a clock, a file or a socket.
 
 pub mod attempt;
+pub mod backup_json;
 pub mod cause;
 pub mod causes;
 pub mod duration;

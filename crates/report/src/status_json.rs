@@ -4,6 +4,7 @@ use muster_proto::v1::StatusReply;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::backup_json::BackupsJson;
 use crate::json::WorkerJson;
 use crate::timing_json::TimingJson;
 
@@ -32,6 +33,8 @@ pub struct StatusJson<'a> {
     load: LoadJson<'a>,
     /// Time until the node's certificate expires; null if it has none.
     certificate_left_s: Option<u64>,
+    /// The schedule and the last backup; null if no process hosts the data, or the node is too old to know.
+    backups: Option<BackupsJson>,
 }
 
 /// Load of the node that was asked; null if no process hosts.
@@ -87,6 +90,7 @@ impl<'a> StatusJson<'a> {
             circuits: status.circuits.iter().map(WorkerJson::from).collect(),
             load: LoadJson::new(status),
             certificate_left_s: status.certificate_left_s,
+            backups: status.backups.as_ref().map(BackupsJson::new),
         }
     }
 }

@@ -67,6 +67,8 @@ pub(crate) fn command(kind: &Kind) -> String {
         Kind::ForgetRuns(command) => format!("forget_runs {}", command.runs),
         Kind::SetToken(command) => format!("set_token {}", command.name),
         Kind::SetTenant(command) => format!("set_tenant {}: {}", command.tenant, command.weight),
+        Kind::SetBackupSchedule(command) => format!("set_backup_schedule {:?}", command.schedule),
+        Kind::RecordBackup(command) => format!("record_backup at {}", command.attempt_ms),
         Kind::AdvanceTime(_) => "advance_time".to_owned(),
     }
 }

@@ -8,11 +8,12 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("proto", &[]),
     ("core", &["proto"]),
     ("raft", &["core", "proto"]),
+    ("backup", &["raft", "core", "proto", "input"]),
     ("input", &[]),
     ("identity", &["input"]),
     ("machine", &[]),
     ("report", &["proto", "core"]),
-    ("coordinator", &["raft", "core", "proto", "identity", "machine", "report"]),
+    ("coordinator", &["backup", "raft", "core", "proto", "identity", "machine", "report"]),
     ("frameworks", &["proto", "input"]),
     ("runner", &["frameworks"]),
     ("worker", &["core", "proto", "input", "frameworks", "machine"]),
@@ -21,6 +22,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
+            "backup",
             "bench",
             "proto",
             "input",

@@ -65,6 +65,10 @@ pub(crate) struct CoordinatorArgs {
     /// Further host names for the web pages and the HTTP API, such as that of a load balancer
     #[arg(long, value_name = "NAME,NAME", env = "MUSTER_ALLOW_HOST", hide_env_values = true)]
     pub(crate) allow_host: Vec<String>,
+    /// Folder or s3://BUCKET/PREFIX for scheduled backups (`muster backup schedule`)
+    #[arg(long, value_name = "STORE", env = "MUSTER_BACKUP_STORE", hide_env_values = true,
+          value_parser = super::backup::location)]
+    pub(crate) backup_store: Option<muster_backup::Location>,
     /// Accept all users of this machine, and other machines, without TLS or authentication
     #[arg(long, value_name = "BOOL", env = "MUSTER_INSECURE", hide_env_values = true, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new())]

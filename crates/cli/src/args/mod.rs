@@ -1,5 +1,6 @@
 //! Definition of the command line and its help. The modules in `cmd` execute the commands.
 
+pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod identity;
 pub(crate) mod local_cluster;
@@ -177,6 +178,8 @@ pub(crate) enum Command {
     Nodes(cluster::NodesArgs),
     /// Add, remove or replace coordinators while the cluster works
     Admin(cluster::AdminArgs),
+    /// Create, schedule, verify and restore backups
+    Backup(backup::BackupArgs),
     /// Watch the health of a cluster
     Monitor(monitor::MonitorArgs),
     /// Diagnose a cluster, and repair it

@@ -75,6 +75,7 @@ pub(crate) async fn coordinator(context: &Context, args: &CoordinatorArgs) -> Co
     let audit = Audit::open(&args.node_id, &place.data.audit());
     config.audit = Some(Arc::new(audit.map_err(|error| place.unusable(&error))?));
     config.remote_outputs = true;
+    config.backup_store.clone_from(&args.backup_store);
     let memory_limit = args.memory_limit.map(|limit| limit.as_u64());
     config.gauges = Arc::new(ProcessGauges::new(memory_limit, Some(place.data.root().to_owned())));
     config.set_lease_ttl(args.worker_timeout);

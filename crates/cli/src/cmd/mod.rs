@@ -4,6 +4,7 @@
 mod attach;
 mod audit;
 pub(crate) mod background_submit;
+mod backup;
 pub(crate) mod bench;
 mod cancel;
 mod certs;
@@ -109,6 +110,7 @@ pub(crate) async fn run(cli: Cli) -> CommandResult {
         Command::Cluster(args) => Box::pin(cluster::cluster(&context, &args)).await,
         Command::Nodes(args) => nodes::nodes(&context, &args).await,
         Command::Admin(args) => nodes::admin(&context, args).await,
+        Command::Backup(args) => Box::pin(backup::backup(&context, &args)).await,
         Command::Monitor(args) => Box::pin(monitor::monitor(&context, &args)).await,
         Command::Recover(args) => Box::pin(recover::recover(&context, &args)).await,
         Command::Certs(args) => certs::certs(&context, args),

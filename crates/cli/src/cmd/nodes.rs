@@ -138,7 +138,7 @@ pub(crate) async fn admin(context: &Context, args: AdminArgs) -> CommandResult {
     Ok(OK)
 }
 
-fn endpoints(context: &Context) -> Result<std::sync::Arc<Endpoints>, Failure> {
+pub(super) fn endpoints(context: &Context) -> Result<std::sync::Arc<Endpoints>, Failure> {
     let none = || Failure::usage("no cluster given: use --cluster ADDR,ADDR or MUSTER_CLUSTER");
     context.place.cluster.clone().ok_or_else(none)
 }

@@ -48,6 +48,9 @@ pub(crate) async fn status(context: &Context, args: &StatusArgs) -> CommandResul
     if hosted {
         text.push_str(&load(&status));
     }
+    if context.place.cluster.is_some() {
+        text.extend(status.backups.as_ref().map(super::backup::show::status));
+    }
     if let Some(left) = certificate(&status) {
         text.push_str(&format!("identity  {left}\n"));
     }

@@ -84,6 +84,11 @@ pub(crate) const METHODS: &[Method] = &[
     also_of_nodes("/muster.v1.Blobs/Put", Role::Submit),
     also_of_nodes("/muster.v1.Blobs/Get", Role::Read),
     also_of_nodes("/muster.v1.Blobs/Collect", Role::Admin),
+    method("/muster.v1.Backups/Get", Role::Read, Route::Read, Weight::Vital),
+    method("/muster.v1.Backups/Export", Role::Admin, Route::Here, Weight::Vital),
+    also_of_nodes("/muster.v1.Backups/Take", Role::Admin),
+    method("/muster.v1.Backups/Schedule", Role::Admin, Route::Leader, Weight::Change),
+    method("/muster.v1.Backups/Record", Role::Admin, Route::Leader, Weight::Change),
 ];
 
 /// Returns the method with this path.

@@ -54,6 +54,7 @@ pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {
         heartbeat_ms: timing.heartbeat_ms,
         lease_ttl_ms: timing.lease_ttl_ms,
         reconnect_grace_ms: timing.reconnect_grace_ms,
+        backups: Some(shared.read(|state| state.backups().cloned()).unwrap_or_default()),
         slots_away,
         runs_without_worker: u32::try_from(stranded.len()).unwrap_or(u32::MAX),
         certificate_left_s: certificate::left_s(shared),

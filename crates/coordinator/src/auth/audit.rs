@@ -12,7 +12,8 @@ use muster_identity::CertificateRole;
 use muster_proto::Message;
 use muster_proto::v1::cluster_change::Kind;
 use muster_proto::v1::{
-    CancelRun, ClusterChange, DrainRequest, OpenRun, QuarantineRequest, SetTenantRequest, SetTokenRequest,
+    BackupRecord, CancelRun, ClusterChange, DrainRequest, OpenRun, QuarantineRequest, SetBackupSchedule,
+    SetTenantRequest, SetTokenRequest,
 };
 use serde::{Deserialize, Serialize};
 use tonic::codegen::http;
@@ -88,6 +89,12 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
             format!("{} {}", if set.quarantined { "quarantine" } else { "release" }, set.worker)
         }),
         "Blobs/Collect" => "unused files".to_owned(),
+        "Backups/Export" => "a copy of all data".to_owned(),
+        "Backups/Take" => "a scheduled backup".to_owned(),
+        "Backups/Record" => of(message, |backup: BackupRecord| format!("backup of entry {}", backup.index)),
+        "Backups/Schedule" => of(message, |set: SetBackupSchedule| {
+            set.schedule.map_or_else(|| "off".to_owned(), |to| format!("every {} s, keep {}", to.every_s, to.keep))
+        }),
         "Runs/SetTenant" => of(message, |set: SetTenantRequest| format!("{} has weight {}", set.tenant, set.weight)),
         "Cluster/SetToken" => of(message, |set: SetTokenRequest| {
             set.token.map_or_else(|| format!("no {}", set.name), |token| format!("{}, {}", token.name, token.role))

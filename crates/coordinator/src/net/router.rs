@@ -21,6 +21,7 @@ use crate::api::service::RunsService;
 use crate::auth::audit::AuditedCall;
 use crate::auth::gate;
 use crate::auth::tenant::Tenant;
+use crate::backups::service::BackupsService;
 use crate::blobs::service::BlobsService;
 use crate::leader::worker_service::WorkersService;
 use crate::limits::{FORWARD_PAUSE_MS, FORWARD_WAIT_MS_MAX, REQUEST_MS_MAX};
@@ -28,6 +29,7 @@ use crate::net::admission::Entry;
 use crate::net::forward::{self, Answerer, FRAME_HEADER_BYTES, Repeatable};
 use crate::net::http::HttpService;
 use crate::shared::Shared;
+use crate::stubs::backups_server::BackupsServer;
 use crate::stubs::blobs_server::BlobsServer;
 use crate::stubs::cluster_server::ClusterServer;
 use crate::stubs::runs_server::RunsServer;
@@ -40,6 +42,7 @@ struct Services {
     http: Arc<HttpService>,
     runs: RunsServer<RunsService>,
     cluster: ClusterServer<ClusterService>,
+    backups: BackupsServer<BackupsService>,
     blobs: BlobsServer<BlobsService>,
     workers: WorkersServer<WorkersService>,
 }
@@ -49,6 +52,7 @@ impl Services {
         let runs = RunsServer::new(RunsService::new(Arc::clone(shared)));
         let workers = WorkersServer::new(WorkersService::new(Arc::clone(shared)));
         let cluster = ClusterServer::new(ClusterService::new(Arc::clone(shared)));
+        let backups = BackupsServer::new(BackupsService::new(Arc::clone(shared)));
         let blobs = BlobsServer::new(BlobsService::new(Arc::clone(shared)));
         Self {
             shared: Arc::clone(shared),
@@ -56,6 +60,7 @@ impl Services {
             runs: runs.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
             workers: workers.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
             cluster: cluster.max_decoding_message_size(MESSAGE_BYTES_MAX),
+            backups: backups.max_decoding_message_size(MESSAGE_BYTES_MAX),
             blobs: blobs.max_decoding_message_size(MESSAGE_BYTES_MAX),
         }
     }
@@ -72,6 +77,8 @@ impl Services {
             self.cluster.clone().call(request).await
         } else if service == BlobsServer::<BlobsService>::NAME {
             self.blobs.clone().call(request).await
+        } else if service == BackupsServer::<BackupsService>::NAME {
+            self.backups.clone().call(request).await
         } else {
             return tonic::Status::unimplemented(format!("muster has no service {service:?} here")).into_http();
         };

@@ -30,6 +30,7 @@ pub(super) fn text(shared: &Shared) -> String {
     let seen = shared.read(StateValues::of);
     of_cluster(&mut registry, &seen);
     of_totals(&mut registry, &seen.totals);
+    of_backups(&mut registry, shared);
     let mut text = String::new();
     prometheus_text::encode(&mut text, &registry).expect("strings take everything");
     text
@@ -252,4 +253,16 @@ fn of_totals(registry: &mut Registry, totals: &Totals) {
     counter(registry, "reclassed", "Failed attempts that were laid to their worker", totals.reclassed);
     counter(registry, "worker_circuits_opened", "Openings of circuits of workers", totals.circuits_opened);
     counter(registry, "test_circuits_opened", "Openings of circuits of tests", totals.test_circuits_opened);
+}
+
+/// Registers the metrics of backups. They have no value in a cluster that does not use backups.
+fn of_backups(registry: &mut Registry, shared: &Shared) {
+    let backups = shared.read(|state| state.backups().cloned()).unwrap_or_default();
+    let every_s = backups.schedule.map(|schedule| schedule.every_s);
+    let last_s = backups.last.map(|last| last.created_ms / 1_000).or_else(|| every_s.map(|_| 0));
+    let help = "Unix time of the newest verified backup; 0 with a schedule and no backup yet";
+    registry.register("backup_last_success_timestamp_seconds", help, Maybe(last_s.map(ConstGauge::new)));
+    registry.register("backup_interval_seconds", "Time between scheduled backups", Maybe(every_s.map(ConstGauge::new)));
+    let failed = every_s.map(|_| ConstGauge::new(u64::from(!backups.failure.is_empty())));
+    registry.register("backup_failed", "1 if the last scheduled backup failed", Maybe(failed));
 }

@@ -4,17 +4,17 @@
 
 use muster_proto::v1::Command;
 use muster_proto::v1::command::Kind;
+use muster_proto::version::first_format;
 
 /// Removes fields that the format does not have, and fields that no command may set.
 pub(super) fn as_written(format: u32, command: &mut Command) {
     if let Some(Kind::FinishAttempts(command)) = &mut command.kind {
         command.reports.iter_mut().for_each(|report| report.cause = None);
     }
+    // Only entries that were never written have no format.
+    command.kind.take_if(|kind| format > 0 && first_format(kind) > format);
     if format != 1 {
         return;
-    }
-    if matches!(command.kind, Some(Kind::SetToken(_) | Kind::ForgetRuns(_))) {
-        command.kind = None;
     }
     match &mut command.kind {
         Some(Kind::FinishAttempts(command)) => {

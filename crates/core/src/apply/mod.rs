@@ -5,6 +5,7 @@
 mod abandoned;
 mod add_tasks;
 mod archive_run;
+mod backups;
 mod cancel_run;
 mod circuits;
 mod drain_worker;
@@ -103,9 +104,7 @@ impl State {
 
     fn apply_command(&mut self, context: &mut Context, command: Command) -> Answer {
         let Some(kind) = command.kind else {
-            return Err(Refusal::Precondition(
-                "a coordinator runs an older muster that does not support this: upgrade it first".into(),
-            ));
+            return Err(Refusal::too_new());
         };
         match kind {
             Kind::OpenRun(command) => self.open_run(context, &command),
@@ -123,6 +122,8 @@ impl State {
             Kind::SetTenant(command) => self.set_tenant(&command),
             Kind::SetToken(command) => self.set_token(command),
             Kind::ForgetRuns(command) => Ok(self.forget_runs(context, command.runs)),
+            Kind::SetBackupSchedule(command) => self.set_backup_schedule(command),
+            Kind::RecordBackup(command) => self.record_backup(*command),
             Kind::AdvanceTime(_) => Ok(Reply::Done),
         }
     }

@@ -23,7 +23,7 @@ pub mod task;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use muster_proto::v1::{TaskRef, Token, Totals};
+use muster_proto::v1::{BackupState, TaskRef, Token, Totals};
 
 use crate::LogPosition;
 use crate::history::History;
@@ -64,6 +64,8 @@ pub struct Stored {
     pub(crate) tenants: Arc<BTreeMap<Arc<str>, Tenant>>,
     /// Tokens that all coordinators know, by their hashes.
     pub(crate) tokens: Arc<BTreeMap<String, Token>>,
+    /// `None` until the first command about backups, so that older formats keep their checksums.
+    pub(crate) backups: Option<Arc<BackupState>>,
     pub(crate) history: History,
     pub(crate) totals: Totals,
 }
@@ -84,6 +86,7 @@ impl Default for Stored {
             circuits: BTreeMap::new(),
             tenants: Arc::default(),
             tokens: Arc::default(),
+            backups: None,
             history: History::default(),
             totals: Totals::default(),
         }
@@ -94,6 +97,11 @@ impl Stored {
     /// Returns the newest format of an applied entry.
     pub fn format(&self) -> u32 {
         self.format
+    }
+
+    /// Returns the same runs as [`State::runs`].
+    pub fn runs(&self) -> impl Iterator<Item = &Run> {
+        self.runs.values().map(Arc::as_ref)
     }
 }
 
@@ -182,6 +190,11 @@ impl State {
     /// Returns all tokens that the cluster knows.
     pub fn tokens(&self) -> impl Iterator<Item = &Token> {
         self.stored.tokens.values()
+    }
+
+    /// Returns the schedule of backups and the last backup; `None` if there never was either.
+    pub fn backups(&self) -> Option<&BackupState> {
+        self.stored.backups.as_deref()
     }
 
     /// Returns the history of past runs.

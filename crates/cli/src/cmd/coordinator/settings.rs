@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::ValueEnum;
+use muster_backup::Location;
 use muster_core::limits::LEASE_TTL_MS;
 use muster_input::{Document, FileError};
 use muster_raft::Timing;
@@ -34,6 +35,7 @@ pub(crate) struct Settings {
     pub(crate) peers: Vec<String>,
     pub(crate) allow_host: Vec<String>,
     pub(crate) tokens: Option<PathBuf>,
+    pub(crate) backup_store: Option<Location>,
     pub(crate) insecure: bool,
     pub(crate) timing: Timing,
     pub(crate) worker_timeout: Duration,
@@ -55,6 +57,7 @@ struct NodeFile {
     peers: Vec<String>,
     allow_host: Vec<String>,
     tokens: Option<PathBuf>,
+    backup_store: Option<Location>,
     insecure: Option<bool>,
     heartbeat_interval: Option<u64>,
     election_timeout_min: Option<u64>,
@@ -68,9 +71,10 @@ struct NodeFile {
     tls_key: Option<PathBuf>,
 }
 
-const KEYS: [&str; 18] = [
+const KEYS: [&str; 19] = [
     "advertise",
     "allow-host",
+    "backup-store",
     "data-dir",
     "election-timeout-max",
     "election-timeout-min",
@@ -107,6 +111,8 @@ impl NodeFile {
             let text = file.setting(key)?.map(|text| value::milliseconds(&text));
             text.transpose().map_err(|_| file.wrong(key, "is not a number of milliseconds"))
         };
+        let dir = file.path().parent().unwrap_or_else(|| Path::new(""));
+        let store = file.setting("backup-store")?.map(|text| Location::parse(&text, dir));
         let listen = file.setting("listen")?.map(|text| value::listen(&text));
         let level = file.setting("log-level")?.map(|text| LogLevel::from_str(&text, true));
         let levels = "must be off, error, warn, info, debug or trace";
@@ -118,6 +124,7 @@ impl NodeFile {
             peers: file.texts("peers")?.unwrap_or_default(),
             allow_host: file.texts("allow-host")?.unwrap_or_default(),
             tokens: file.file("tokens")?,
+            backup_store: store.transpose().map_err(|why| file.wrong("backup-store", &format!("is invalid: {why}")))?,
             insecure: file.boolean("insecure")?,
             heartbeat_interval: ms("heartbeat-interval")?,
             election_timeout_min: ms("election-timeout-min")?,
@@ -159,6 +166,7 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         peers: addresses(if args.peers.is_empty() { &file.peers } else { &args.peers }),
         allow_host: addresses(if args.allow_host.is_empty() { &file.allow_host } else { &args.allow_host }),
         tokens: args.tokens.clone().or(file.tokens),
+        backup_store: args.backup_store.clone().or(file.backup_store),
         insecure: args.insecure.or(file.insecure).unwrap_or(false),
         timing: Timing {
             heartbeat_ms: args.heartbeat_interval.or(file.heartbeat_interval).unwrap_or(default.heartbeat_ms),

@@ -1,0 +1,9 @@
+//! Maintenance of clusters of real processes.
+
+#[path = "maintenance/backups.rs"]
+mod backups;
+#[path = "maintenance/s3.rs"]
+mod s3;
+#[path = "maintenance/schedule.rs"]
+mod schedule;
+mod support;
