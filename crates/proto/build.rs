@@ -12,7 +12,7 @@ const BOXED: [&str; 6] = [
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files = ["types", "backup", "command", "api", "worker", "snapshot", "workspace"]
+    let files = ["types", "backup", "restart", "command", "api", "worker", "snapshot", "workspace"]
         .map(|name| format!("proto/muster/v1/{name}.proto"));
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;

@@ -141,6 +141,21 @@ pub(crate) const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 pub(crate) const BACKUP_FIRST_MAX: Duration = Duration::from_secs(600);
 /// Time between two checks for that backup.
 pub(crate) const BACKUP_POLL: Duration = Duration::from_millis(200);
+/// Longest time for an installed program to check its settings.
+pub(crate) const PREFLIGHT_MAX: Duration = Duration::from_secs(10);
+const _: () = assert!(PREFLIGHT_MAX.as_millis() < muster_proto::limits::RESTART_ANSWER_MS_MAX as u128);
+/// Bytes that are read of each of its outputs.
+pub(crate) const PREFLIGHT_BYTES_MAX: u64 = 4 << 10;
+/// Orders to restart that can wait while one is checked.
+pub(crate) const RESTART_ORDERS_MAX: usize = 1;
+/// Time between two checks during a rolling restart.
+pub(crate) const ROLLING_POLL: Duration = Duration::from_millis(200);
+/// Time for which a cluster must be healthy before the next coordinator restarts.
+pub(crate) const ROLLING_STEADY: Duration = Duration::from_secs(1);
+/// Longest wait for a worker that is not connected, before it is skipped.
+pub(crate) const ROLLING_RECONNECT_MAX: Duration = Duration::from_secs(10);
+/// Most workers that are checked or restarted at once.
+pub(crate) const ROLLING_WORKERS_MAX: u16 = 128;
 /// Largest size of the file given with `--token-file`.
 pub(crate) const TOKEN_TEXT_BYTES_MAX: u64 = 4 << 10;
 /// Largest number of coordinators of `muster cluster`.

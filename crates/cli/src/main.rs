@@ -11,6 +11,7 @@ mod monitor;
 mod out;
 mod own_variables;
 mod recover;
+mod reexec;
 mod report;
 mod signals;
 mod spawning;
@@ -63,6 +64,9 @@ fn main() -> ExitCode {
     };
     let result = runtime.block_on(cmd::run(cli));
     runtime.shutdown_timeout(limits::THREADS_END_MAX);
+    if result.is_ok() && reexec::is_due() {
+        return end(Err(reexec::exec()));
+    }
     end(result)
 }
 

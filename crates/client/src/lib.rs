@@ -17,6 +17,7 @@ mod connector;
 pub mod error;
 pub mod limits;
 pub mod output;
+mod restarts;
 mod seen;
 pub mod submit;
 mod submit_link;

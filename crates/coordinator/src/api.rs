@@ -18,6 +18,7 @@ pub(crate) mod open_run;
 pub(crate) mod quarantine_worker;
 pub(crate) mod read_output;
 pub(crate) mod refusal;
+pub(crate) mod restarts_service;
 pub(crate) mod seal_run;
 pub(crate) mod service;
 pub(crate) mod set_tenant;

@@ -7,8 +7,9 @@ use muster_core::leader::Timing;
 use muster_core::limits::{HEARTBEAT_MS, LEASE_TTL_MS, RECONNECT_GRACE_MS};
 use muster_identity::Tls;
 use muster_proto::layout::DataDir;
-use muster_proto::v1::{AttemptReport, ProcessIdentity};
+use muster_proto::v1::{AttemptReport, ProcessIdentity, RestartAnswer, RestartOrder};
 use muster_raft::{Disk, RealDisk};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::auth::audit::Audit;
 use crate::auth::guard::Guard;
@@ -49,6 +50,8 @@ pub struct Config {
     pub audit: Option<Arc<Audit>>,
     /// Store for the scheduled backups that this node makes.
     pub backup_store: Option<muster_backup::Location>,
+    /// Channel for orders to restart; `None` if the host cannot restart itself.
+    pub restarts: Option<mpsc::Sender<(RestartOrder, oneshot::Sender<RestartAnswer>)>>,
     /// Maximum total size of the blobs on this node.
     pub blobs_bytes_max: u64,
     /// Interval between checks for missing and unneeded blobs.
@@ -80,6 +83,7 @@ impl Config {
             tls: None,
             audit: None,
             backup_store: None,
+            restarts: None,
             blobs_bytes_max: BLOBS_BYTES_MAX,
             blobs_tended: Duration::from_millis(BLOBS_TENDED_MS),
             blobs_kept: Duration::from_millis(BLOBS_KEPT_MS),

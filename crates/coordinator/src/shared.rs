@@ -52,6 +52,8 @@ pub(crate) struct Shared {
     pub(crate) checksums: Checksums,
     /// Held while this node makes a scheduled backup.
     pub(crate) backup_turn: Arc<tokio::sync::Mutex<()>>,
+    /// Unix time of the start.
+    pub(crate) started_ms: u64,
     pub(crate) add_streams: Arc<Places>,
     pub(crate) watches: Arc<Places>,
     pub(crate) output_streams: Arc<Places>,
@@ -78,6 +80,7 @@ impl Shared {
             counters: Counters::new(config.clock.monotonic()),
             checksums: Checksums::default(),
             backup_turn: Arc::default(),
+            started_ms: config.clock.wall_ms(),
             node,
             pool,
             blobs,

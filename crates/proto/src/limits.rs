@@ -75,6 +75,8 @@ pub const BACKUP_EVERY_S_MAX: u64 = 366 * 24 * 3_600;
 pub const BACKUP_KEEP_MAX: u32 = 10_000;
 /// Longest location or error of a backup in the state. No path is longer.
 pub const BACKUP_TEXT_BYTES_MAX: usize = 4 << 10;
+/// Longest wait for the answer of a worker to an order to restart.
+pub const RESTART_ANSWER_MS_MAX: u64 = 15_000;
 
 const _: () = {
     assert!(BLOB_CHUNK_BYTES_MAX < MESSAGE_BYTES_MAX && BLOBS_ASKED_MAX * 64 < MESSAGE_BYTES_MAX);

@@ -16,6 +16,7 @@ mod main_loop;
 mod metrics;
 mod recovery;
 mod report;
+mod restart;
 mod session;
 mod spool;
 mod system;
@@ -34,6 +35,7 @@ pub use main_loop::run;
 pub use recovery::farewell::{Messenger, deliver};
 pub use recovery::local_spool::recover_neighbour;
 pub use recovery::spool_reader::{RecoverError, SpoolRecovery, discard_spool, recover_spool};
+pub use restart::RestartSender;
 pub use spool::SpoolError;
 pub use system::gpus::Gpus;
 pub use system::process_identity::{Liveness, identity_of, is_of_another_boot, own_identity, process_is_alive};
@@ -70,6 +72,8 @@ pub struct WorkerConfig {
     pub messenger_command: Vec<OsString>,
     /// Maximum size of workspace files that are kept for later workspaces.
     pub cache_bytes: u64,
+    /// Channel for orders to restart; `None` if the process cannot restart itself.
+    pub restarts: Option<RestartSender>,
 }
 
 /// Requests to a worker from the process that contains it.

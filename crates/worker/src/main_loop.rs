@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_core::agent::Input;
-use muster_proto::v1::{Farewell, OutputPart, RegisterWorker, coordinator_message, keeper_event, worker_message};
+use muster_proto::v1::{
+    Farewell, OutputPart, RegisterWorker, RestartAnswer, coordinator_message, keeper_event, worker_message,
+};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -20,6 +22,7 @@ use crate::limits::{KEPT_LOOK_MS, LEAVE_MS_MAX, SHUTDOWN_MS_MAX, SLOTS_MAX};
 use crate::recovery::farewell;
 use crate::recovery::unreported::LeftOvers;
 use crate::report::Composed;
+use crate::restart::PendingRestart;
 use crate::session::uplink::{LinkEvent, Uplink};
 use crate::session::{End, Session};
 use crate::system::clock;
@@ -33,6 +36,7 @@ enum Event {
     Keeper(io::Result<Vec<keeper_event::Kind>>),
     Composed(Result<Vec<Composed>, tokio::task::JoinError>),
     OutputRead(OutputPart),
+    RestartAnswered(RestartAnswer),
     Workspace(Box<Settled>),
     Look,
     Control(Control),
@@ -58,6 +62,7 @@ struct Outside<F> {
     control_closed: bool,
     /// Timer for checks of the kept data.
     looks: tokio::time::Interval,
+    restart: PendingRestart,
 }
 
 /// Executes the leases that this worker gets from a cluster, until `shutdown`. `channels` has one channel for each
@@ -86,7 +91,13 @@ pub async fn run(
     let mut uplink = Uplink::new(channels.clone(), config.bearer.clone());
     let stopping = Stopping { shutdown: Box::pin(shutdown), retiring: false, overdue_at: None };
     let looks = tokio::time::interval(Duration::from_millis(KEPT_LOOK_MS));
-    let mut outside = Outside { stopping, control, control_closed: false, looks };
+    let mut outside = Outside {
+        stopping,
+        control,
+        control_closed: false,
+        looks,
+        restart: PendingRestart::new(config.restarts.clone()),
+    };
     loop {
         let mut session = Session::new(&config, hello(&config)?, std::mem::take(&mut left), workspaces.clone());
         let ended = run_session(&mut session, &mut uplink, &mut outside).await;
@@ -207,6 +218,8 @@ async fn run_session<F: Future<Output = ()>>(
                 }
             }
             Event::OutputRead(part) => send_part(uplink, part),
+            Event::Link(LinkEvent::Said(coordinator_message::Kind::Restart(order))) => outside.restart.begin(order),
+            Event::RestartAnswered(answer) => send_answer(uplink, answer),
             Event::Workspace(settled) => session.workspace_settled(*settled),
             Event::Link(LinkEvent::Said(said)) => {
                 if let coordinator_message::Kind::Welcome(welcome) = &said {
@@ -266,6 +279,12 @@ fn send_part(uplink: &mut Uplink, part: OutputPart) {
     }
 }
 
+fn send_answer(uplink: &mut Uplink, answer: RestartAnswer) {
+    if !uplink.send(worker_message::Kind::Restart(answer)) {
+        tracing::warn!("cannot answer an order to restart: the stream is stuck");
+    }
+}
+
 /// Waits for the next event. All futures that it waits for may be dropped and created again.
 async fn next_event<F: Future<Output = ()>>(
     session: &mut Session<'_>,
@@ -296,7 +315,7 @@ async fn next_event<F: Future<Output = ()>>(
             None => std::future::pending().await,
         }
     };
-    let Outside { stopping, control, control_closed, looks } = outside;
+    let Outside { stopping, control, control_closed, looks, restart } = outside;
     let control = async {
         if !*control_closed {
             match control.recv().await {
@@ -332,6 +351,7 @@ async fn next_event<F: Future<Output = ()>>(
         event = uplink.next() => Event::Link(event),
         _ = looks.tick() => Event::Look,
         part = outputs.next() => Event::OutputRead(part),
+        answer = restart.answer() => Event::RestartAnswered(answer),
         settled = settled => Event::Workspace(Box::new(settled)),
         asked = control => Event::Control(asked),
         () = tick => Event::Tick,

@@ -69,6 +69,9 @@ pub(crate) struct CoordinatorArgs {
     #[arg(long, value_name = "STORE", env = "MUSTER_BACKUP_STORE", hide_env_values = true,
           value_parser = super::backup::location)]
     pub(crate) backup_store: Option<muster_backup::Location>,
+    /// Check the settings, print the version, and exit; used before a restart
+    #[arg(long, hide = true)]
+    pub(crate) preflight: bool,
     /// Accept all users of this machine, and other machines, without TLS or authentication
     #[arg(long, value_name = "BOOL", env = "MUSTER_INSECURE", hide_env_values = true, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new())]
@@ -129,6 +132,9 @@ pub(crate) struct WorkerArgs {
     /// Report that nothing of a killed worker runs any more, instead of starting a worker; used by the worker's keeper
     #[arg(long, value_name = "ERRAND", hide = true)]
     pub(crate) farewell: Option<String>,
+    /// Check the settings, print the version, and exit; used before a restart
+    #[arg(long, hide = true)]
+    pub(crate) preflight: bool,
     /// Space for project files that are kept for later runs, such as 10GiB
     #[arg(long, value_name = "SIZE", value_parser = value::bytes, default_value_t = muster_worker::limits::WORKSPACE_CACHE_BYTES)]
     pub(crate) cache_bytes: u64,

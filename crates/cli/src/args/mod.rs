@@ -13,6 +13,7 @@ pub(crate) mod read;
 #[cfg(test)]
 mod reference;
 pub(crate) mod report;
+pub(crate) mod rolling;
 pub(crate) mod run;
 pub(crate) mod tenants;
 pub(crate) mod value;
@@ -180,6 +181,10 @@ pub(crate) enum Command {
     Admin(cluster::AdminArgs),
     /// Create, schedule, verify and restore backups
     Backup(backup::BackupArgs),
+    /// Switch coordinators and workers to a newly installed muster, while runs continue
+    Upgrade(rolling::UpgradeArgs),
+    /// Restart coordinators and workers, while runs continue
+    Restart(rolling::RestartArgs),
     /// Watch the health of a cluster
     Monitor(monitor::MonitorArgs),
     /// Diagnose a cluster, and repair it

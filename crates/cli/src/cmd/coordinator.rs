@@ -33,6 +33,7 @@ use crate::host::serving;
 use crate::limits::HAND_OVER_MAX;
 use crate::logging::{self, LogLevel};
 use crate::out;
+use crate::reexec::{self, Orders};
 
 /// Connects to the other coordinators with this node's certificate, without a token.
 #[derive(Debug)]
@@ -52,6 +53,9 @@ pub(crate) async fn coordinator(context: &Context, args: &CoordinatorArgs) -> Co
     let peers = peers(args, tls.is_some())?;
     exposure::check(args, &peers, tls.as_deref())?;
     let guard = exposure::guard(args, tls.as_deref())?;
+    if args.preflight {
+        return reexec::report_ready();
+    }
     let (place, _lock) = own_dir::open(args.data_dir.as_deref(), Kind::Coordinator, &args.node_id)?;
     let listener = TcpListener::bind(args.listen).await;
     let listener = listener.map_err(|error| Failure::cluster(format!("cannot listen on {}: {error}", args.listen)))?;
@@ -76,6 +80,8 @@ pub(crate) async fn coordinator(context: &Context, args: &CoordinatorArgs) -> Co
     config.audit = Some(Arc::new(audit.map_err(|error| place.unusable(&error))?));
     config.remote_outputs = true;
     config.backup_store.clone_from(&args.backup_store);
+    let (restarts, orders) = Orders::channel();
+    config.restarts = Some(restarts);
     let memory_limit = args.memory_limit.map(|limit| limit.as_u64());
     config.gauges = Arc::new(ProcessGauges::new(memory_limit, Some(place.data.root().to_owned())));
     config.set_lease_ttl(args.worker_timeout);
@@ -85,7 +91,7 @@ pub(crate) async fn coordinator(context: &Context, args: &CoordinatorArgs) -> Co
     let serving = serving::begin(&coordinator, incoming).map_err(no_threads)?;
     say(context, &format!("node {} listens on {listen} · data in {}", args.node_id, place.data.root().display()));
     say(context, &format!("workers: {timing}"));
-    let ended = run(context, &raft, &coordinator).await;
+    let ended = run(context, &raft, &coordinator, orders).await;
     if ended.is_ok() {
         hand_over(context, &raft).await;
     }
@@ -172,17 +178,19 @@ fn say(context: &Context, line: &str) {
 }
 
 /// Reports events until the node is told to end or fails.
-async fn run(context: &Context, raft: &RaftHandle, coordinator: &Coordinator) -> CommandResult {
+async fn run(context: &Context, raft: &RaftHandle, coordinator: &Coordinator, orders: Orders) -> CommandResult {
     let refused = |error| Failure::cluster(format!("cannot receive signals: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
     let (mut formation, mut leadership) = (raft.formation(), raft.leadership());
     let mut told = Reported::default();
+    let mut restart = Box::pin(orders.accepted());
     loop {
         told.tell(context, raft, &mut formation, &mut leadership)?;
         tokio::select! {
             _ = interrupt.recv() => return Ok(OK),
             _ = terminate.recv() => return Ok(OK),
+            () = &mut restart => return Ok(OK),
             why = coordinator.failed() => return Err(Failure::cluster(why)),
             // A node that runs alone never reports another change of this kind.
             Ok(()) = formation.changed() => {}

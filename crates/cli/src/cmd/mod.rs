@@ -33,6 +33,7 @@ mod reporting;
 mod rerun;
 mod resolve;
 mod resume;
+mod rolling;
 mod run;
 mod runs;
 mod selection;
@@ -111,6 +112,8 @@ pub(crate) async fn run(cli: Cli) -> CommandResult {
         Command::Nodes(args) => nodes::nodes(&context, &args).await,
         Command::Admin(args) => nodes::admin(&context, args).await,
         Command::Backup(args) => Box::pin(backup::backup(&context, &args)).await,
+        Command::Upgrade(args) => Box::pin(rolling::roll(&context, &args.options, rolling::Goal::Upgrade)).await,
+        Command::Restart(args) => Box::pin(rolling::roll(&context, &args.options, rolling::Goal::Restart)).await,
         Command::Monitor(args) => Box::pin(monitor::monitor(&context, &args)).await,
         Command::Recover(args) => Box::pin(recover::recover(&context, &args)).await,
         Command::Certs(args) => certs::certs(&context, args),

@@ -1,5 +1,6 @@
 //! `muster worker`: executes the tasks that a cluster leases to this machine.
 
+use std::convert::Infallible;
 use std::ffi::OsString;
 
 use muster_client::Access;
@@ -22,6 +23,7 @@ use crate::host::own_dir::{self, Kind};
 use crate::limits::{CONTROL_MAX, SLOTS_MAX};
 use crate::logging::{self, LogLevel};
 use crate::out;
+use crate::reexec::{self, Orders};
 
 pub(crate) async fn worker(context: &Context, args: &WorkerArgs) -> CommandResult {
     let _logging = logging::begin(args.log_level, Some(LogLevel::Warn))?;
@@ -38,6 +40,9 @@ pub(crate) async fn worker(context: &Context, args: &WorkerArgs) -> CommandResul
         }
     };
     let endpoints = Endpoints::parse(option, addresses, access)?;
+    if args.preflight {
+        return reexec::report_ready();
+    }
     if let Some(errand) = &args.farewell {
         // The data directory belongs to the worker, not to this process. A later worker may already use it.
         let data = own_dir::find(context.global.data_dir.as_deref(), Kind::Worker, &name)?.data;
@@ -51,11 +56,14 @@ pub(crate) async fn worker(context: &Context, args: &WorkerArgs) -> CommandResul
     let refused = |error| Failure::cluster(format!("signals cannot be received: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
+    let (restarts, orders) = Orders::channel();
+    let config = WorkerConfig { restarts: Some(restarts), ..config };
     let (control, controlled) = mpsc::channel(CONTROL_MAX);
     let drain = args.drain_timeout;
     let stop = async move {
         tokio::select! {
             _ = interrupt.recv() => return,
+            never = retire_on_order(orders, &control) => match never {},
             _ = terminate.recv() => {}
         }
         let Some(drain) = drain else { return };
@@ -94,6 +102,14 @@ fn certified(access: &Access) -> Result<Option<String>, Failure> {
             )))
         }
     }
+}
+
+/// Lets the worker finish its running tasks once an order to restart is accepted.
+async fn retire_on_order(orders: Orders, control: &mpsc::Sender<Control>) -> Infallible {
+    orders.accepted().await;
+    // This fails only if the worker has ended already.
+    let _ = control.send(Control::Retire).await;
+    std::future::pending().await
 }
 
 /// Returns the worker's name. If there is a certificate, its name is used.
@@ -148,5 +164,6 @@ fn config(args: &WorkerArgs, name: &str, place: &ProjectDir) -> Result<WorkerCon
         messenger_command: std::iter::once(program.clone().into_os_string()).chain(own_words).collect(),
         runner_command: vec![program.into_os_string(), OsString::from(RUNNER)],
         cache_bytes: args.cache_bytes,
+        restarts: None,
     })
 }

@@ -208,6 +208,7 @@ impl Worker {
             runner_command: vec![program.into_os_string(), OsString::from(RUNNER)],
             messenger_command: Vec::new(),
             cache_bytes: 0,
+            restarts: None,
         };
         let (stop, stopped) = oneshot::channel();
         let (control, controlled) = mpsc::channel(CONTROL_MAX);

@@ -243,7 +243,7 @@ impl Observation {
 }
 
 /// Returns true if the leader has recently heard from the member.
-fn is_heard(row: &NodeRow) -> bool {
+pub(crate) fn is_heard(row: &NodeRow) -> bool {
     row.known && row.heard_ms <= QUORUM_LOST_MS
 }
 

@@ -89,6 +89,9 @@ pub(crate) const METHODS: &[Method] = &[
     also_of_nodes("/muster.v1.Backups/Take", Role::Admin),
     method("/muster.v1.Backups/Schedule", Role::Admin, Route::Leader, Weight::Change),
     method("/muster.v1.Backups/Record", Role::Admin, Route::Leader, Weight::Change),
+    method("/muster.v1.Restarts/Check", Role::Admin, Route::Here, Weight::Vital),
+    method("/muster.v1.Restarts/Node", Role::Admin, Route::Here, Weight::Vital),
+    method("/muster.v1.Restarts/Worker", Role::Admin, Route::Leader, Weight::Change),
 ];
 
 /// Returns the method with this path.

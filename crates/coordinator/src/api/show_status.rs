@@ -35,6 +35,7 @@ pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {
     Ok(StatusReply {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         pid: std::process::id(),
+        started_ms: shared.started_ms,
         node: status.node,
         leader: status.leader,
         term: status.term,

@@ -12,8 +12,8 @@ use muster_identity::CertificateRole;
 use muster_proto::Message;
 use muster_proto::v1::cluster_change::Kind;
 use muster_proto::v1::{
-    BackupRecord, CancelRun, ClusterChange, DrainRequest, OpenRun, QuarantineRequest, SetBackupSchedule,
-    SetTenantRequest, SetTokenRequest,
+    BackupRecord, CancelRun, ClusterChange, DrainRequest, OpenRun, QuarantineRequest, RestartWorkerRequest,
+    SetBackupSchedule, SetTenantRequest, SetTokenRequest,
 };
 use serde::{Deserialize, Serialize};
 use tonic::codegen::http;
@@ -89,6 +89,10 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
             format!("{} {}", if set.quarantined { "quarantine" } else { "release" }, set.worker)
         }),
         "Blobs/Collect" => "unused files".to_owned(),
+        "Restarts/Node" => "this coordinator".to_owned(),
+        "Restarts/Worker" => of(message, |order: RestartWorkerRequest| {
+            format!("{} {}", if order.check_only { "check" } else { "restart" }, order.worker)
+        }),
         "Backups/Export" => "a copy of all data".to_owned(),
         "Backups/Take" => "a scheduled backup".to_owned(),
         "Backups/Record" => of(message, |backup: BackupRecord| format!("backup of entry {}", backup.index)),

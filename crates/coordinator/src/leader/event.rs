@@ -9,7 +9,9 @@ use muster_core::leader::WorkerInput;
 use muster_core::{Applied, LogPosition, Reply};
 use muster_proto::Bytes;
 use muster_proto::v1::command::Kind;
-use muster_proto::v1::{AttemptReport, Farewell, LeftOver, OutputPart, RegisterWorker};
+use muster_proto::v1::{
+    AttemptReport, Farewell, LeftOver, OutputPart, RegisterWorker, RestartAnswer, RestartWorkerRequest,
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
@@ -30,6 +32,8 @@ pub(crate) enum Event {
     Worker { stream: u64, event: WorkerEvent },
     /// A client reads the output of an attempt on a worker.
     ReadOutput(Wanted),
+    /// An administrator restarts a worker.
+    RestartWorker(RestartWorkerRequest, oneshot::Sender<RestartAnswer>),
     /// Reports from the spool of a session whose process has exited.
     SpoolRead { session: u64, reports: Result<Vec<AttemptReport>, String> },
     /// Result of archiving a run: the digest of its durable archive, or none if there is no archive.
@@ -62,6 +66,8 @@ pub(crate) enum WorkerEvent {
     Input(WorkerInput),
     /// A requested part of an attempt's output.
     OutputPart(OutputPart),
+    /// The answer to an order to restart.
+    Restart(RestartAnswer),
     /// The stream of a hello has ended.
     Closed,
 }

@@ -66,6 +66,7 @@ impl MainLoop {
             Event::Propose { kind, reply } => self.accept(kind, reply),
             Event::Worker { stream, event } => self.worker_event(stream, event),
             Event::ReadOutput(wanted) => self.read_output(wanted),
+            Event::RestartWorker(request, reply) => self.restart_worker(&request, reply),
             Event::SpoolRead { session, reports } => self.spool_read(session, reports),
             Event::Archived { run, digest } => self.archived(run, digest),
             Event::EntryOutcome(outcome) => self.entry_ended(outcome)?,

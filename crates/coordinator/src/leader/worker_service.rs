@@ -192,6 +192,7 @@ impl Reader {
                 Some(Kind::Started(started)) => return Some(WorkerEvent::Input(WorkerInput::Started(started.tokens))),
                 Some(Kind::Credits(credits)) => return Some(WorkerEvent::Input(WorkerInput::Credits(credits.leases))),
                 Some(Kind::OutputPart(part)) => return Some(WorkerEvent::OutputPart(part)),
+                Some(Kind::Restart(answer)) => return Some(WorkerEvent::Restart(answer)),
                 Some(Kind::Hello(_) | Kind::LeftOver(_) | Kind::Farewell(_)) => {
                     tracing::warn!(connection = self.connection, "a worker sent a second hello: closed its stream");
                     return None;

@@ -3,6 +3,8 @@
 use muster_core::leader::limits::{EARLY_MESSAGES_MAX, REPORTS_IN_FLIGHT_MAX};
 use muster_core::leader::{CloseReason, WorkerInput};
 use muster_proto::v1::coordinator_message::Kind as Message;
+use muster_proto::v1::{RestartAnswer, RestartOrder, RestartWorkerRequest};
+use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::MainLoop;
@@ -17,6 +19,8 @@ use crate::output::request::{NoPart, Wanted};
 pub(super) struct WorkerStream {
     outbox: Outbox,
     reads: Reads,
+    /// Caller that waits for the answer to an order to restart.
+    restart: Option<oneshot::Sender<RestartAnswer>>,
 }
 
 impl MainLoop {
@@ -27,11 +31,11 @@ impl MainLoop {
             }
             WorkerEvent::Hello { left, hello, outbox } => {
                 self.compare(&hello);
-                self.streams.insert(stream, WorkerStream { outbox, reads: Reads::default() });
+                self.streams.insert(stream, WorkerStream { outbox, reads: Reads::default(), restart: None });
                 self.with_leader(|leader, now| leader.hello(now, stream, hello, left));
             }
             WorkerEvent::Farewell { left, farewell, outbox } => {
-                self.streams.insert(stream, WorkerStream { outbox, reads: Reads::default() });
+                self.streams.insert(stream, WorkerStream { outbox, reads: Reads::default(), restart: None });
                 self.with_leader(|leader, now| leader.farewell(now, stream, farewell, left));
             }
             WorkerEvent::Input(WorkerInput::Heartbeat(seq)) if !self.shared.consensus.leads_surely() => {
@@ -41,6 +45,12 @@ impl MainLoop {
             WorkerEvent::OutputPart(part) => {
                 self.streams.entry(stream).and_modify(|open| open.reads.answered(part));
                 self.request_output(stream);
+            }
+            WorkerEvent::Restart(answer) => {
+                if let Some(reply) = self.streams.get_mut(&stream).and_then(|open| open.restart.take()) {
+                    // The caller may have given up.
+                    drop(reply.send(answer));
+                }
             }
             WorkerEvent::Closed => {
                 self.streams.remove(&stream);
@@ -91,6 +101,19 @@ impl MainLoop {
         };
         open.reads.push(wanted);
         self.request_output(stream);
+    }
+
+    /// Passes an order to restart to a session. Drops `reply` if the session has no stream, or owes another answer.
+    pub(super) fn restart_worker(&mut self, request: &RestartWorkerRequest, reply: oneshot::Sender<RestartAnswer>) {
+        let RestartWorkerRequest { worker, session, check_only } = request;
+        let is_current = self.shared.read(|state| state.session(*session).is_some_and(|known| known.name() == worker));
+        if let Some(stream) = self.leader.stream_of(worker).flatten().filter(|_| is_current)
+            && let Some(open) = self.streams.get_mut(&stream)
+            && open.restart.as_ref().is_none_or(oneshot::Sender::is_closed)
+        {
+            open.restart = Some(reply);
+            self.send(stream, Message::Restart(RestartOrder { check_only: *check_only, format_min: 0 }));
+        }
     }
 
     fn request_output(&mut self, stream: u64) {

@@ -17,6 +17,7 @@ use tonic::server::NamedService;
 
 use crate::api::cluster_service::ClusterService;
 use crate::api::methods::{self, Route, Weight};
+use crate::api::restarts_service::RestartsService;
 use crate::api::service::RunsService;
 use crate::auth::audit::AuditedCall;
 use crate::auth::gate;
@@ -32,6 +33,7 @@ use crate::shared::Shared;
 use crate::stubs::backups_server::BackupsServer;
 use crate::stubs::blobs_server::BlobsServer;
 use crate::stubs::cluster_server::ClusterServer;
+use crate::stubs::restarts_server::RestartsServer;
 use crate::stubs::runs_server::RunsServer;
 use crate::stubs::workers_server::WorkersServer;
 
@@ -43,6 +45,7 @@ struct Services {
     runs: RunsServer<RunsService>,
     cluster: ClusterServer<ClusterService>,
     backups: BackupsServer<BackupsService>,
+    restarts: RestartsServer<RestartsService>,
     blobs: BlobsServer<BlobsService>,
     workers: WorkersServer<WorkersService>,
 }
@@ -53,6 +56,7 @@ impl Services {
         let workers = WorkersServer::new(WorkersService::new(Arc::clone(shared)));
         let cluster = ClusterServer::new(ClusterService::new(Arc::clone(shared)));
         let backups = BackupsServer::new(BackupsService::new(Arc::clone(shared)));
+        let restarts = RestartsServer::new(RestartsService(Arc::clone(shared)));
         let blobs = BlobsServer::new(BlobsService::new(Arc::clone(shared)));
         Self {
             shared: Arc::clone(shared),
@@ -61,6 +65,7 @@ impl Services {
             workers: workers.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
             cluster: cluster.max_decoding_message_size(MESSAGE_BYTES_MAX),
             backups: backups.max_decoding_message_size(MESSAGE_BYTES_MAX),
+            restarts: restarts.max_decoding_message_size(MESSAGE_BYTES_MAX),
             blobs: blobs.max_decoding_message_size(MESSAGE_BYTES_MAX),
         }
     }
@@ -79,6 +84,8 @@ impl Services {
             self.blobs.clone().call(request).await
         } else if service == BackupsServer::<BackupsService>::NAME {
             self.backups.clone().call(request).await
+        } else if service == RestartsServer::<RestartsService>::NAME {
+            self.restarts.clone().call(request).await
         } else {
             return tonic::Status::unimplemented(format!("muster has no service {service:?} here")).into_http();
         };

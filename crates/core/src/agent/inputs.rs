@@ -47,8 +47,8 @@ impl Agent {
             Said::RunsEnded(ended) => {
                 self.ended.extend(ended.runs.iter().filter(|run| self.contexts.contains_key(run)));
             }
-            // The worker reads files and answers by itself, before it passes messages to the agent.
-            Said::ReadOutput(_) => {}
+            // The worker answers these by itself, before it passes messages to the agent.
+            Said::ReadOutput(_) | Said::Restart(_) => {}
         }
     }
 

@@ -149,6 +149,7 @@ impl Coordinator {
             runner_command: Vec::new(),
             messenger_command: Vec::new(),
             cache_bytes: 0,
+            restarts: None,
         };
         let (shutdown, stopped) = oneshot::channel::<()>();
         let stopped = async move {

@@ -36,6 +36,7 @@ pub(crate) struct Settings {
     pub(crate) allow_host: Vec<String>,
     pub(crate) tokens: Option<PathBuf>,
     pub(crate) backup_store: Option<Location>,
+    pub(crate) preflight: bool,
     pub(crate) insecure: bool,
     pub(crate) timing: Timing,
     pub(crate) worker_timeout: Duration,
@@ -167,6 +168,7 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         allow_host: addresses(if args.allow_host.is_empty() { &file.allow_host } else { &args.allow_host }),
         tokens: args.tokens.clone().or(file.tokens),
         backup_store: args.backup_store.clone().or(file.backup_store),
+        preflight: args.preflight,
         insecure: args.insecure.or(file.insecure).unwrap_or(false),
         timing: Timing {
             heartbeat_ms: args.heartbeat_interval.or(file.heartbeat_interval).unwrap_or(default.heartbeat_ms),
