@@ -187,6 +187,8 @@ pub(crate) const CLUSTER_LOG_LINES_SHOWN_MAX: usize = 5;
 
 /// Longest wait for a coordinator to answer `muster monitor`.
 pub(crate) const MONITOR_ASK_MAX: Duration = Duration::from_secs(2);
+/// Largest difference between clocks that is not reported. The answers of one check can be seconds apart.
+pub(crate) const MONITOR_CLOCK_SKEW_MS_MAX: u64 = 30_000;
 /// Longest wait for a checksum of a coordinator's state.
 pub(crate) const MONITOR_CHECKSUM_MAX: Duration = Duration::from_secs(10);
 /// Shortest time between two checksums, because a checksum costs as much as reading the complete state...
@@ -212,6 +214,10 @@ pub(crate) const RECOVER_AGAIN_MIN: Duration = Duration::from_secs(30);
 pub(crate) const RECOVER_AGAIN_MAX: Duration = Duration::from_secs(1_800);
 /// Time without the same repair after which the next one counts as the first.
 pub(crate) const RECOVER_FORGET: Duration = Duration::from_secs(6 * 3_600);
+/// Restarts within [`RECOVER_FLAP_WINDOW`] from which a coordinator counts as flapping.
+pub(crate) const RECOVER_FLAP_RESTARTS: usize = 3;
+/// Time for which a restart counts.
+pub(crate) const RECOVER_FLAP_WINDOW: Duration = Duration::from_secs(600);
 /// Longest wait for a change of the members. A new member may have a lot of data to receive.
 pub(crate) const RECOVER_CHANGE_MAX: Duration = Duration::from_secs(660);
 /// Longest wait for a repair to take effect.

@@ -2,6 +2,8 @@
 
 #[path = "maintenance/backups.rs"]
 mod backups;
+#[path = "maintenance/recovery.rs"]
+mod recovery;
 #[path = "maintenance/rolling.rs"]
 mod rolling;
 #[path = "maintenance/s3.rs"]

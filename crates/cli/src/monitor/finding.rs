@@ -42,6 +42,16 @@ pub(crate) enum Problem {
     Certificate,
     /// The nodes run different versions of muster.
     Version,
+    /// Two nodes lead in the same term.
+    TwoLeaders,
+    /// A node answers, but has no contact with the leader.
+    CutOff,
+    /// A node restarts again and again.
+    Flapping,
+    /// The clock of a node differs from those of the other nodes.
+    ClockSkew,
+    /// The last scheduled backup failed.
+    Backup,
     /// The state of the workers is unknown.
     WorkUnknown,
     /// Tasks wait, and no worker can take them.
@@ -84,6 +94,11 @@ impl Problem {
             Self::Strained => "strained",
             Self::Certificate => "certificate",
             Self::Version => "version",
+            Self::TwoLeaders => "two_leaders",
+            Self::CutOff => "cut_off",
+            Self::Flapping => "flapping",
+            Self::ClockSkew => "clock_skew",
+            Self::Backup => "backup",
             Self::WorkUnknown => "work_unknown",
             Self::NoWorkers => "no_workers",
             Self::Away => "away",

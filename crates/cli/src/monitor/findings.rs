@@ -7,8 +7,8 @@ use std::time::Duration;
 use muster_proto::v1::{LoadLevel, NodeRow};
 use muster_raft::limits::CATCH_UP_ENTRIES_MAX;
 
-use super::observation::{Answer, Node, Observation, Silence, Standing};
-use super::work;
+use super::observation::{Answer, Node, Observation, Silence, Standing, is_heard};
+use super::{anomalies, work};
 use crate::cmd::status::certificate;
 use crate::report::duration;
 
@@ -23,6 +23,7 @@ pub(crate) fn findings(seen: &Observation) -> Vec<Finding> {
     }));
     found.extend(differing(seen));
     found.extend(version(seen));
+    found.extend(anomalies::findings(seen));
     found.extend(work::findings(seen));
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
@@ -50,7 +51,12 @@ fn member(seen: &Observation, row: &NodeRow) -> Option<Finding> {
             warn(Problem::Down, format!("{name} is down"), &evidence)
         }
         Standing::Silent(silence) => {
-            let evidence = format!("{}{}", silence.why, heard(row));
+            let cause = match seen.leader() {
+                None => "",
+                Some(_) if is_heard(row) => "; it may be unreachable only from here",
+                Some(_) => "; it hangs, or its machine is off or cut off",
+            };
+            let evidence = format!("{}{}{cause}", silence.why, heard(row));
             warn(Problem::Unreachable, format!("{name} could not be checked"), &evidence)
         }
         Standing::Replaced(node, answer) => {

@@ -2,6 +2,7 @@
 //! judge it, and [`state`] stores it. [`view`], [`plain`] and [`json`] show it. Only `observe` uses the network; all
 //! other modules are pure. `muster recover` starts with the same observation and the same findings.
 
+mod anomalies;
 mod checksums;
 pub(crate) mod events;
 pub(crate) mod finding;

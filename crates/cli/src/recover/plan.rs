@@ -79,9 +79,9 @@ pub(crate) fn config_findings(seen: &Observation, config: &Config) -> Vec<Findin
 }
 
 /// Returns the repairs for the findings, in the order in which they are carried out. Returns none while coordinators
-/// belong to different clusters, because a person must choose the right one.
+/// belong to different clusters or have two leaders, because a person must choose the right one.
 pub(crate) fn plan(seen: &Observation, health: &Health, config: &Config) -> Vec<Repair> {
-    if health.findings.iter().any(|finding| finding.problem == Problem::OtherCluster) {
+    if health.findings.iter().any(|finding| matches!(finding.problem, Problem::OtherCluster | Problem::TwoLeaders)) {
         return Vec::new();
     }
     let mut repairs: Vec<Repair> = health.findings.iter().filter_map(|finding| repair(seen, finding, config)).collect();
@@ -244,6 +244,10 @@ pub(crate) fn by_hand(finding: &Finding, seen: &Observation, config: &Config) ->
         Problem::Waiting if config.node(&finding.about).is_none() => {
             format!("add it with `muster admin add-node`, or put it into {}", config.path.display())
         }
+        Problem::TwoLeaders => "stop both, and keep their data: look for a cloned or rolled-back disk".into(),
+        Problem::CutOff => "check the network, firewalls and certificates between the coordinators".into(),
+        Problem::ClockSkew => "synchronise the clocks: certificates, tokens and backups depend on them".into(),
+        Problem::Backup => "remove the cause; setting `muster backup schedule` again retries at once".into(),
         Problem::NoQuorum => way_on(seen, config)?,
         Problem::NoWorkers => "start workers: `muster worker --cluster ...`".into(),
         _ => return None,

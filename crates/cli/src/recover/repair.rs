@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::config::{Config, Known};
 use super::plan::{Action, Repair};
+use super::trail;
 use crate::host::cluster::Endpoints;
 use crate::limits::{
     CLUSTER_LOG_LINES_SHOWN_MAX, MONITOR_ASK_MAX, RECOVER_CHANGE_MAX, RECOVER_CHECK_MAX, RECOVER_LOG_BYTES_MAX,
@@ -65,6 +66,14 @@ impl Workshop {
     /// # Errors
     /// Returns the reason why the repair failed, and how far it got.
     pub(crate) async fn carry_out(&mut self, repair: &Repair, seen: &Observation) -> Result<String, String> {
+        trail::append(&self.dir, &repair.title(), "begun", &repair.reason)?;
+        let outcome = self.act(repair, seen).await;
+        let (step, text) = outcome.as_ref().map_or_else(|why| ("failed", why), |done| ("done", done));
+        trail::append(&self.dir, &repair.title(), step, text).map_err(|why| format!("{text}; {why}"))?;
+        outcome
+    }
+
+    async fn act(&mut self, repair: &Repair, seen: &Observation) -> Result<String, String> {
         let (name, address) = (&repair.node, &repair.address);
         match &repair.action {
             Action::Start => self.start(name).await,

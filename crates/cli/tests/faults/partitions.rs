@@ -2,7 +2,7 @@
 
 use crate::lab::Lab;
 use crate::net::Rule;
-use crate::support::Running;
+use crate::support::{Running, until};
 use crate::{HELD, TASKS};
 
 const TWO: &[&str] = &["w1", "w2"];
@@ -100,4 +100,15 @@ fn follower_without_input_keeps_term() {
     lab.net.rule(&[]);
     lab.until_equal();
     assert_eq!(lab.led(), before, "the term and its leader are what they were");
+}
+
+#[test]
+fn monitor_names_a_cut_off_follower() {
+    let Some(lab) = Lab::up(3, "", &["w1"]) else { return };
+    let lost = lab.others(&lab.leader(|_| true)).remove(0);
+    lab.net.rule(&lab.others(&lost).into_iter().map(|other| Rule::Cut(lost.clone(), other)).collect::<Vec<_>>());
+    let report = || lab.ask("monitor --once").stdout;
+    until(|| report().contains(&format!("{lost} is cut off from the leader")), report);
+    lab.net.rule(&[]);
+    until(|| report().contains("HEALTHY"), report);
 }

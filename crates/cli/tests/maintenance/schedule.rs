@@ -50,6 +50,7 @@ fn failure_shows_in_status_and_metrics() {
     let obstacle = sandbox.write("store", "a file");
     sandbox.run(&nodes.line("backup schedule --every 1h --keep 2")).exits(1).says("n0: cannot write a backup to");
     sandbox.run(&nodes.line("status")).exits(0).says("none · every 1h").says("FAILED");
+    sandbox.run(&nodes.line("monitor --once")).exits(1).says("the last scheduled backup failed");
     assert_eq!(metrics(&nodes), [0, 3_600, 1].map(Some));
     std::fs::remove_file(obstacle).expect("it exists");
     let set = sandbox.json(&nodes.line("backup schedule --every 1h --keep 2 --output json")).remove(0);

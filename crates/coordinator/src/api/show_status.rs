@@ -36,6 +36,7 @@ pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         pid: std::process::id(),
         started_ms: shared.started_ms,
+        wall_ms: shared.config.clock.wall_ms(),
         node: status.node,
         leader: status.leader,
         term: status.term,

@@ -13,9 +13,12 @@ use crate::host::lock::Lock;
 use crate::monitor::finding::Problem;
 use crate::monitor::observe::Watcher;
 use crate::monitor::plain;
+use crate::recover::caution;
+use crate::recover::flapping::Restarts;
 use crate::recover::plan::Repair;
 use crate::recover::record::Record;
 use crate::recover::repair::Workshop;
+use crate::recover::trail::halt_after_two_leaders;
 use crate::report::duration;
 
 /// Messages that were already printed, so that each is printed only once.
@@ -46,11 +49,14 @@ async fn look_after(context: &Context, workshop: &mut Workshop) -> CommandResult
     let mut record = Record::read(workshop.dir())?;
     let (mut told, mut pause) = (Reported::default(), Duration::ZERO);
     let mut watcher = Watcher::new(workshop.endpoints.clone());
+    let mut restarts = Restarts::default();
     loop {
         let (again, seen) = watcher.look(pause).await;
         (watcher, pause) = (again, workshop.config.interval);
-        let found = Diagnosis::new(seen, &workshop.config);
+        let mut found = Diagnosis::new(seen, &workshop.config);
+        found.health.findings.extend(restarts.flapping(&found.seen));
         told.findings(context, &found);
+        halt_after_two_leaders(workshop.dir(), &found.seen, &found.health.findings)?;
         let Some(repair) = told.due(context, &found, &record, workshop) else { continue };
         // The repair is recorded first, so that it counts even if it ends this process.
         let noted = record.begin(workshop.dir(), repair.title(), duration::wall_ms_now());
@@ -119,7 +125,9 @@ impl Reported {
             let held = match &repair.waits_for {
                 Some(what) => Err(format!("waits for {what}")),
                 None if !repair.unattended => Err("needs a person: use `muster recover apply`".to_owned()),
-                None => workshop.allows(repair).and_then(|()| record.allows(&title, duration::wall_ms_now(), per_hour)),
+                None => caution::allows(&found.seen, &repair.action, &repair.node)
+                    .and_then(|()| workshop.allows(repair))
+                    .and_then(|()| record.allows(&title, duration::wall_ms_now(), per_hour)),
             };
             match held {
                 Ok(()) if due.is_none() => due = Some(repair.clone()),

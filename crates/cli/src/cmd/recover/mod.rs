@@ -26,6 +26,7 @@ use crate::recover::config::Config;
 use crate::recover::plan::{Repair, config_findings, plan};
 use crate::recover::record::Record;
 use crate::recover::repair::Workshop;
+use crate::recover::trail::halt_after_two_leaders;
 use crate::report::duration;
 
 /// Result of a check, with the health and the repairs that follow from it.
@@ -99,6 +100,7 @@ async fn apply(context: &Context, workshop: &mut Workshop, yes: bool, _lock: Loc
     let mut agreed: Vec<String> = Vec::new();
     let (mut tried, mut failed) = (Vec::new(), false);
     while tried.len() < RECOVER_STEPS_MAX {
+        halt_after_two_leaders(workshop.dir(), &found.seen, &found.health.findings)?;
         let next = |found: &Diagnosis| found.ready().find(|repair| !tried.contains(&repair.title())).cloned();
         let Some(repair) = next(&found) else { break };
         if !yes && !agreed.contains(&repair.title()) {
