@@ -1,8 +1,9 @@
 //! Scheduled backups.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 
+use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::support::nodes::Nodes;
@@ -63,4 +64,33 @@ fn node_without_store_names_the_option() {
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
     sandbox.run(&nodes.line("backup schedule --every 1h --keep 2")).exits(1).says("start it with --backup-store");
+}
+
+#[test]
+fn next_node_takes_over_a_frozen_backup() {
+    let sandbox = Sandbox::new();
+    // n0 hangs in its backup, at a server that never answers.
+    let server = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    server.set_nonblocking(true).expect("a socket");
+    let url = format!("http://{}", server.local_addr().expect("bound"));
+    let nodes = Nodes::start_with(&sandbox, 3, move |mut command| {
+        let store = if command.get_args().any(|word| word == "n0") { "s3://bucket" } else { "store" };
+        command.args(["--backup-store", store, "--election-timeout-min", "700", "--election-timeout-max", "1400"]);
+        command.env("AWS_ENDPOINT_URL", &url).env("AWS_ACCESS_KEY_ID", "a").env("AWS_SECRET_ACCESS_KEY", "b");
+        command
+    });
+    until(|| sandbox.run(&nodes.line("admin transfer-leader n1")).code == Some(0), || "n1 does not lead".into());
+    until(|| sandbox.run(&nodes.line("backup schedule --off")).code == Some(0), || "the format is still old".into());
+    let schedule = sandbox.start("schedule", &nodes.line("backup schedule --every 1h --keep 1"));
+    let mut upload = None;
+    until(
+        || {
+            upload = server.accept().ok();
+            upload.is_some()
+        },
+        || schedule.stdout() + &schedule.stderr(),
+    );
+    // A frozen node breaks the request of the waiting command, too.
+    nodes.processes[0].signal(Signal::STOP);
+    schedule.wait().exits(0).says("from n2");
 }

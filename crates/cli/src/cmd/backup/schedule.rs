@@ -30,7 +30,15 @@ pub(super) async fn schedule(context: &Context, args: &ScheduleArgs) -> CommandR
             return Err(unknown("its first backup has not ended yet"));
         }
         tokio::time::sleep(BACKUP_POLL).await;
-        state = read().await.map_err(|error| unknown(&format!("its first backup could not be checked: {error}")))?;
+        let answer = match read().await {
+            // If the coordinator that answered has died, another one continues the backup.
+            Err(error) if error.is_retryable() => {
+                endpoints.refused(&error);
+                read().await
+            }
+            answer => answer,
+        };
+        state = answer.map_err(|error| unknown(&format!("its first backup could not be checked: {error}")))?;
     }
     if context.json() {
         out::put_json("backup_schedule", BackupsJson::new(&state))?;
