@@ -137,6 +137,25 @@ const _: () = {
 pub(crate) const ENDPOINTS_MAX: usize = 32;
 /// Maximum time that a stopping leader waits for another coordinator to take over.
 pub(crate) const HAND_OVER_MAX: Duration = Duration::from_secs(3);
+/// Longest wait for the first backup of a new schedule.
+pub(crate) const BACKUP_FIRST_MAX: Duration = Duration::from_secs(600);
+/// Time between two checks for that backup.
+pub(crate) const BACKUP_POLL: Duration = Duration::from_millis(200);
+/// Longest time for an installed program to check its settings.
+pub(crate) const PREFLIGHT_MAX: Duration = Duration::from_secs(10);
+const _: () = assert!(PREFLIGHT_MAX.as_millis() < muster_proto::limits::RESTART_ANSWER_MS_MAX as u128);
+/// Bytes that are read of each of its outputs.
+pub(crate) const PREFLIGHT_BYTES_MAX: u64 = 4 << 10;
+/// Orders to restart that can wait while one is checked.
+pub(crate) const RESTART_ORDERS_MAX: usize = 1;
+/// Time between two checks during a rolling restart.
+pub(crate) const ROLLING_POLL: Duration = Duration::from_millis(200);
+/// Time for which a cluster must be healthy before the next coordinator restarts.
+pub(crate) const ROLLING_STEADY: Duration = Duration::from_secs(1);
+/// Longest wait for a worker that is not connected, before it is skipped.
+pub(crate) const ROLLING_RECONNECT_MAX: Duration = Duration::from_secs(10);
+/// Most workers that are checked or restarted at once.
+pub(crate) const ROLLING_WORKERS_MAX: u16 = 128;
 /// Largest size of the file given with `--token-file`.
 pub(crate) const TOKEN_TEXT_BYTES_MAX: u64 = 4 << 10;
 /// Largest number of coordinators of `muster cluster`.
@@ -168,6 +187,8 @@ pub(crate) const CLUSTER_LOG_LINES_SHOWN_MAX: usize = 5;
 
 /// Longest wait for a coordinator to answer `muster monitor`.
 pub(crate) const MONITOR_ASK_MAX: Duration = Duration::from_secs(2);
+/// Largest difference between clocks that is not reported. The answers of one check can be seconds apart.
+pub(crate) const MONITOR_CLOCK_SKEW_MS_MAX: u64 = 30_000;
 /// Longest wait for a checksum of a coordinator's state.
 pub(crate) const MONITOR_CHECKSUM_MAX: Duration = Duration::from_secs(10);
 /// Shortest time between two checksums, because a checksum costs as much as reading the complete state...
@@ -193,6 +214,10 @@ pub(crate) const RECOVER_AGAIN_MIN: Duration = Duration::from_secs(30);
 pub(crate) const RECOVER_AGAIN_MAX: Duration = Duration::from_secs(1_800);
 /// Time without the same repair after which the next one counts as the first.
 pub(crate) const RECOVER_FORGET: Duration = Duration::from_secs(6 * 3_600);
+/// Restarts within [`RECOVER_FLAP_WINDOW`] from which a coordinator counts as flapping.
+pub(crate) const RECOVER_FLAP_RESTARTS: usize = 3;
+/// Time for which a restart counts.
+pub(crate) const RECOVER_FLAP_WINDOW: Duration = Duration::from_secs(600);
 /// Longest wait for a change of the members. A new member may have a lot of data to receive.
 pub(crate) const RECOVER_CHANGE_MAX: Duration = Duration::from_secs(660);
 /// Longest wait for a repair to take effect.

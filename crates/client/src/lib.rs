@@ -8,6 +8,7 @@
 mod access;
 mod adding;
 pub mod backoff;
+mod backups;
 mod blobs;
 mod breaker;
 mod client;
@@ -16,6 +17,7 @@ mod connector;
 pub mod error;
 pub mod limits;
 pub mod output;
+mod restarts;
 mod seen;
 pub mod submit;
 mod submit_link;
@@ -23,6 +25,7 @@ pub mod watch;
 
 pub use access::Access;
 pub use backoff::{Backoff, RetryPolicy};
+pub use backups::BackupReader;
 pub use breaker::{Breaker, Circuit};
 pub use client::Client;
 pub use connect::{channel_tcp, connect_unix};

@@ -34,6 +34,7 @@ use crate::host::serving;
 use crate::limits::HAND_OVER_MAX;
 use crate::logging::{self, LogLevel};
 use crate::out;
+use crate::reexec::{self, Orders};
 use crate::service::{self, Service};
 
 /// Connects to the other coordinators with this node's certificate, without a token.
@@ -80,6 +81,9 @@ async fn serve(
 ) -> CommandResult {
     let service = Service::new()?;
     let Network { tls, peers, guard } = Network::load(args)?;
+    if args.preflight {
+        return reexec::report_ready();
+    }
     let (place, _lock) = own_dir::open(args.data_dir.as_deref(), Kind::Coordinator, &args.node_id)?;
     let listener = TcpListener::bind(args.listen).await;
     let listener = listener.map_err(|error| Failure::cluster(format!("cannot listen on {}: {error}", args.listen)))?;
@@ -103,6 +107,9 @@ async fn serve(
     let audit = Audit::open(&args.node_id, &place.data.audit());
     config.audit = Some(Arc::new(audit.map_err(|error| place.unusable(&error))?));
     config.remote_outputs = true;
+    config.backup_store.clone_from(&args.backup_store);
+    let (restarts, orders) = Orders::channel();
+    config.restarts = Some(restarts);
     let memory_limit = args.memory_limit.map(|limit| limit.as_u64());
     config.gauges = Arc::new(ProcessGauges::new(memory_limit, Some(place.data.root().to_owned())));
     config.set_lease_ttl(args.worker_timeout);
@@ -115,10 +122,13 @@ async fn serve(
     let ended = tokio::select! {
         // `run` must handle SIGTERM before the service counts as ready.
         biased;
-        ended = run(context, &raft, &coordinator) => ended,
+        ended = run(context, &raft, &coordinator, orders) => ended,
         never = service.run(async || coordinator.check_alive(), || reload(tls.as_deref())) => match never {},
     };
-    service::stopping();
+    // After this message, systemd would kill a process that restarts in place.
+    if !reexec::is_due() {
+        service::stopping();
+    }
     if ended.is_ok() {
         hand_over(context, &raft).await;
     }
@@ -208,17 +218,19 @@ fn say(context: &Context, line: &str) {
 }
 
 /// Reports events until the node is told to end or fails.
-async fn run(context: &Context, raft: &RaftHandle, coordinator: &Coordinator) -> CommandResult {
+async fn run(context: &Context, raft: &RaftHandle, coordinator: &Coordinator, orders: Orders) -> CommandResult {
     let refused = |error| Failure::cluster(format!("cannot receive signals: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
     let (mut formation, mut leadership) = (raft.formation(), raft.leadership());
     let mut told = Reported::default();
+    let mut restart = Box::pin(orders.accepted());
     loop {
         told.tell(context, raft, &mut formation, &mut leadership)?;
         tokio::select! {
             _ = interrupt.recv() => return Ok(OK),
             _ = terminate.recv() => return Ok(OK),
+            () = &mut restart => return Ok(OK),
             why = coordinator.failed() => return Err(Failure::cluster(why)),
             // A node that runs alone never reports another change of this kind.
             Ok(()) = formation.changed() => {}

@@ -1,5 +1,6 @@
 //! `muster worker`: executes the tasks that a cluster leases to this machine.
 
+use std::convert::Infallible;
 use std::ffi::OsString;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use crate::host::own_dir::{self, Kind};
 use crate::limits::{CONTROL_MAX, SLOTS_MAX};
 use crate::logging::{self, LogLevel};
 use crate::out;
+use crate::reexec::{self, Orders};
 use crate::service::{self, Service};
 
 pub(crate) async fn worker(context: &Context, args: &WorkerArgs) -> CommandResult {
@@ -45,6 +47,9 @@ async fn start(context: &Context, args: &WorkerArgs) -> CommandResult {
         }
     };
     let endpoints = Endpoints::parse(option, addresses, access)?;
+    if args.preflight {
+        return reexec::report_ready();
+    }
     if let Some(errand) = &args.farewell {
         // The data directory belongs to the worker, not to this process. A later worker may already use it.
         let data = own_dir::find(context.global.data_dir.as_deref(), Kind::Worker, &name)?.data;
@@ -69,10 +74,13 @@ async fn work(
     let refused = |error| Failure::cluster(format!("signals cannot be received: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
+    let (restarts, orders) = Orders::channel();
+    let config = WorkerConfig { restarts: Some(restarts), ..config };
     let (control, controlled) = mpsc::channel(CONTROL_MAX);
     let stop = async {
         tokio::select! {
             _ = interrupt.recv() => return,
+            never = retire_on_order(orders, &control) => match never {},
             _ = terminate.recv() => {}
         }
         service::stopping();
@@ -138,6 +146,14 @@ fn certified(access: &Access) -> Result<Option<String>, Failure> {
     }
 }
 
+/// Lets the worker finish its running tasks once an order to restart is accepted.
+async fn retire_on_order(orders: Orders, control: &mpsc::Sender<Control>) -> Infallible {
+    orders.accepted().await;
+    // This fails only if the worker has ended already.
+    let _ = control.send(Control::Retire).await;
+    std::future::pending().await
+}
+
 /// Returns the worker's name. If there is a certificate, its name is used.
 fn name(args: &WorkerArgs, certified: Option<String>) -> Result<String, Failure> {
     match (&args.name, certified) {
@@ -190,5 +206,6 @@ fn config(args: &WorkerArgs, name: &str, place: &ProjectDir) -> Result<WorkerCon
         messenger_command: std::iter::once(program.clone().into_os_string()).chain(own_words).collect(),
         runner_command: vec![program.into_os_string(), OsString::from(RUNNER)],
         cache_bytes: args.cache_bytes,
+        restarts: None,
     })
 }

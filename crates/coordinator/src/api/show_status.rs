@@ -35,6 +35,8 @@ pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {
     Ok(StatusReply {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         pid: std::process::id(),
+        started_ms: shared.started_ms,
+        wall_ms: shared.config.clock.wall_ms(),
         node: status.node,
         leader: status.leader,
         term: status.term,
@@ -54,6 +56,7 @@ pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {
         heartbeat_ms: timing.heartbeat_ms,
         lease_ttl_ms: timing.lease_ttl_ms,
         reconnect_grace_ms: timing.reconnect_grace_ms,
+        backups: Some(shared.read(|state| state.backups().cloned()).unwrap_or_default()),
         slots_away,
         runs_without_worker: u32::try_from(stranded.len()).unwrap_or(u32::MAX),
         certificate_left_s: certificate::left_s(shared),

@@ -14,7 +14,8 @@ use muster_identity::CertificateRole;
 use muster_proto::Message;
 use muster_proto::v1::cluster_change::Kind;
 use muster_proto::v1::{
-    CancelRun, ClusterChange, DrainRequest, OpenRun, QuarantineRequest, SealRun, SetTenantRequest, SetTokenRequest,
+    BackupRecord, CancelRun, ClusterChange, DrainRequest, OpenRun, QuarantineRequest, RestartWorkerRequest, SealRun,
+    SetBackupSchedule, SetTenantRequest, SetTokenRequest,
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -119,6 +120,16 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
             format!("{} {}", if set.quarantined { "quarantine" } else { "release" }, set.worker)
         }),
         "Blobs/Collect" => "unused files".to_owned(),
+        "Restarts/Node" => "this coordinator".to_owned(),
+        "Restarts/Worker" => of(message, |order: RestartWorkerRequest| {
+            format!("{} {}", if order.check_only { "check" } else { "restart" }, order.worker)
+        }),
+        "Backups/Export" => "a copy of all data".to_owned(),
+        "Backups/Take" => "a scheduled backup".to_owned(),
+        "Backups/Record" => of(message, |backup: BackupRecord| format!("backup of entry {}", backup.index)),
+        "Backups/Schedule" => of(message, |set: SetBackupSchedule| {
+            set.schedule.map_or_else(|| "off".to_owned(), |to| format!("every {} s, keep {}", to.every_s, to.keep))
+        }),
         "Runs/SetTenant" => of(message, |set: SetTenantRequest| format!("{} has weight {}", set.tenant, set.weight)),
         "Cluster/SetToken" => of(message, |set: SetTokenRequest| {
             set.token.map_or_else(|| format!("no {}", set.name), |token| format!("{}, {}", token.name, token.role))

@@ -29,6 +29,7 @@ fn need_restart(old: &Settings, new: &Settings) -> Vec<&'static str> {
     let changes = [
         ("advertise", old.advertise != new.advertise),
         ("allow-host", old.allow_host != new.allow_host),
+        ("backup-store", old.backup_store != new.backup_store),
         ("data-dir", old.data_dir != new.data_dir),
         ("election-timeout-max", old.timing.election_ms_max != new.timing.election_ms_max),
         ("election-timeout-min", old.timing.election_ms_min != new.timing.election_ms_min),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::ValueEnum;
+use muster_backup::Location;
 use muster_core::limits::LEASE_TTL_MS;
 use muster_input::{Document, FileError};
 use muster_raft::Timing;
@@ -34,6 +35,8 @@ pub(crate) struct Settings {
     pub(crate) peers: Vec<String>,
     pub(crate) allow_host: Vec<String>,
     pub(crate) tokens: Option<PathBuf>,
+    pub(crate) backup_store: Option<Location>,
+    pub(crate) preflight: bool,
     pub(crate) insecure: bool,
     pub(crate) timing: Timing,
     pub(crate) worker_timeout: Duration,
@@ -56,6 +59,7 @@ struct NodeFile {
     peers: Vec<String>,
     allow_host: Vec<String>,
     tokens: Option<PathBuf>,
+    backup_store: Option<Location>,
     insecure: Option<bool>,
     heartbeat_interval: Option<u64>,
     election_timeout_min: Option<u64>,
@@ -70,9 +74,10 @@ struct NodeFile {
     tls_key: Option<PathBuf>,
 }
 
-const KEYS: [&str; 19] = [
+const KEYS: [&str; 20] = [
     "advertise",
     "allow-host",
+    "backup-store",
     "data-dir",
     "election-timeout-max",
     "election-timeout-min",
@@ -110,6 +115,8 @@ impl NodeFile {
             let text = file.setting(key)?.map(|text| value::milliseconds(&text));
             text.transpose().map_err(|_| file.wrong(key, "is not a number of milliseconds"))
         };
+        let dir = file.path().parent().unwrap_or_else(|| Path::new(""));
+        let store = file.setting("backup-store")?.map(|text| Location::parse(&text, dir));
         let listen = file.setting("listen")?.map(|text| value::listen(&text));
         let level = file.setting("log-level")?.map(|text| LogLevel::from_str(&text, true));
         let format = file.setting("log-format")?.map(|text| LogFormat::from_str(&text, true));
@@ -122,6 +129,7 @@ impl NodeFile {
             peers: file.texts("peers")?.unwrap_or_default(),
             allow_host: file.texts("allow-host")?.unwrap_or_default(),
             tokens: file.file("tokens")?,
+            backup_store: store.transpose().map_err(|why| file.wrong("backup-store", &format!("is invalid: {why}")))?,
             insecure: file.boolean("insecure")?,
             heartbeat_interval: ms("heartbeat-interval")?,
             election_timeout_min: ms("election-timeout-min")?,
@@ -164,6 +172,8 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         peers: addresses(if args.peers.is_empty() { &file.peers } else { &args.peers }),
         allow_host: addresses(if args.allow_host.is_empty() { &file.allow_host } else { &args.allow_host }),
         tokens: args.tokens.clone().or(file.tokens),
+        backup_store: args.backup_store.clone().or(file.backup_store),
+        preflight: args.preflight,
         insecure: args.insecure.or(file.insecure).unwrap_or(false),
         timing: Timing {
             heartbeat_ms: args.heartbeat_interval.or(file.heartbeat_interval).unwrap_or(default.heartbeat_ms),
