@@ -84,7 +84,7 @@ fn one_week(state: &mut State, week: &str) {
 fn tables(state: &State) -> Vec<(&'static str, usize, usize)> {
     let Stored {
         runs, sessions, forgotten, drained, circuits, tenants, tokens, history,
-        format: _, log_time: _, applied: _, next_run: _, next_session: _, next_token: _, totals: _,
+        format: _, log_time: _, applied: _, next_run: _, next_session: _, next_token: _, totals: _, backups: _,
     } = &state.stored;
     let Index {
         run_keys, live, ready, groups, delayed, preferences, required, deadlines, waiting, dependents, names, fits,

@@ -96,12 +96,23 @@ def test_worker_that_fails_good_tests(site: Site) -> None:
     expect()
 
 
+def test_backups_stop_working(site: Site) -> None:
+    site["admin"].sh("muster backup schedule --every 2s --keep 2")
+    for name in COORDINATORS:
+        site[name].sh("chmod 500 /var/backups/muster")
+    site["admin"].sh("while muster backup schedule; do sleep 0.2; done")
+    expect("BackupOverdue")
+    for name in COORDINATORS:
+        site[name].sh("chmod 700 /var/backups/muster")
+    site["admin"].sh("muster backup schedule --every 6h --keep 2")
+    expect()
+
+
 def test_dashboard_queries_have_data(site: Site) -> None:
     for panel in json.loads((ROOT / "deploy/grafana/muster.json").read_text())["panels"]:
         for target in panel["targets"]:
             found = query(target["expr"].replace("$job", "muster").replace("$__rate_interval", "1m"))
-            # This cluster makes no backups.
-            assert found or "backup" in panel["title"], panel["title"]
+            assert found, panel["title"]
 
 
 def test_every_alert_has_fired(site: Site) -> None:
@@ -109,6 +120,6 @@ def test_every_alert_has_fired(site: Site) -> None:
     site["muster"].sh("systemctl reload prometheus")
     until(lambda: "MusterNotScraped" in firing(), "the alert for a missing job")
     rules = set(re.findall(r"alert: (\w+)", (ROOT / "deploy/prometheus/muster-alerts.yml").read_text()))
-    assert rules - {alert["alertname"] for alert in query('ALERTS{alertstate="firing"}[1h]')} == {"MusterBackupOverdue"}
+    assert rules == {alert["alertname"] for alert in query('ALERTS{alertstate="firing"}[1h]')}
     assert rules == set(re.findall(r"`(Muster\w+)`", (ROOT / "docs/monitoring.md").read_text()))
     site["muster"].sh("systemctl stop prometheus")

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -73,6 +74,17 @@ def test_run_through_haproxy_survives_the_leader(site: Site) -> None:
 def test_drills_work_during_a_run(site: Site) -> None:
     with run_in_progress(site, "drills", 20):
         assert "ci-3 at ci-3.example:8080 votes" in type_page(site, "coordinator-redundancy.md")
+
+
+def test_upgrade_keeps_the_services_active(site: Site) -> None:
+    pids = {name: site[name].show(unit, "MainPID") for name, unit in UNITS.items()}
+    program = site["admin"].root.parent / "bin/muster"
+    shutil.copy(program, program.with_name("new"))
+    program.with_name("new").replace(program)
+    site["admin"].sh("muster upgrade")
+    for name, unit in UNITS.items():
+        assert site[name].show(unit, "ActiveState") == "active"
+        assert site[name].sh(f"readlink /proc/{pids[name]}/exe") == "/usr/local/bin/muster"
 
 
 def test_watchdog_restarts_frozen_services(site: Site) -> None:
