@@ -76,6 +76,7 @@ fn upgrade_fails_no_request_and_repeats_no_task() {
     };
     until(has_ended, || upgrade.stdout());
     let report = upgrade.wait().exits(0).says("5 restarted").stdout;
+    assert!((0..3).all(|n| !report.contains(&format!("n{n} handed over: n{n} "))), "{report}");
     // A busy machine can elect a restarted node by itself, and then there is no hand-over.
     assert!(
         report.split("handed over").next().is_some_and(|before| before.matches("restarted").count() >= 2),

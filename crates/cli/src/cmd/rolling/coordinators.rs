@@ -30,8 +30,9 @@ pub(super) async fn restart_all(rollout: &Rollout<'_>) -> Result<(), Failure> {
     while !left.is_empty() {
         // The leader can change at any time, so the order is not fixed ahead.
         let name = left.remove(left.iter().position(|name| !leads(&seen, name)).unwrap_or(0));
-        if leads(&seen, &name) && seen.voters().all > 1 {
-            seen = hand_over(rollout, &name).await?;
+        let successor = seen.members().iter().filter(|row| row.name != name).max_by_key(|row| row.matched_index);
+        if let Some(to) = successor.filter(|_| leads(&seen, &name)) {
+            seen = hand_over(rollout, &name, to.name.clone()).await?;
         }
         seen = restart(rollout, &seen, &name).await?;
     }
@@ -85,8 +86,9 @@ async fn order(rollout: &Rollout<'_>, node: &Node, check_only: bool) -> Result<R
     }
 }
 
-async fn hand_over(rollout: &Rollout<'_>, name: &str) -> Result<Observation, Failure> {
-    let change = ClusterChange { kind: Some(Kind::Transfer(TransferLeader::default())) };
+/// Names the successor, because a forwarded request can be repeated, and would then hand leadership back.
+async fn hand_over(rollout: &Rollout<'_>, name: &str, to: String) -> Result<Observation, Failure> {
+    let change = ClusterChange { kind: Some(Kind::Transfer(TransferLeader { to })) };
     let done = rollout.endpoints.ask(async |client| client.change_cluster(change.clone()).await).await;
     rollout.say("leader", name, &format!("handed over: {}", done.map_err(|error| client_failure(&error))?));
     healthy(rollout, |_| Ok(())).await
