@@ -11,7 +11,9 @@ mod monitor;
 mod out;
 mod own_variables;
 mod recover;
+mod reexec;
 mod report;
+mod service;
 mod signals;
 mod spawning;
 mod style;
@@ -52,7 +54,7 @@ fn main() -> ExitCode {
     };
     // Coordinator and worker have their own log levels, which may be set in a file.
     let begins_later = matches!(cli.command, args::Command::Coordinator(_) | args::Command::Worker(_));
-    let _logging = match (!begins_later).then(|| logging::begin(None, None)).transpose() {
+    let _logging = match (!begins_later).then(|| logging::begin(None, None, logging::LogFormat::Text)).transpose() {
         Ok(logging) => logging,
         Err(failure) => return end(Err(failure)),
     };
@@ -63,6 +65,9 @@ fn main() -> ExitCode {
     };
     let result = runtime.block_on(cmd::run(cli));
     runtime.shutdown_timeout(limits::THREADS_END_MAX);
+    if result.is_ok() && reexec::is_due() {
+        return end(Err(reexec::exec()));
+    }
     end(result)
 }
 

@@ -61,6 +61,10 @@ pub const HTTP1_HEAD_MS_MAX: u64 = 10_000;
 pub const HTTP1_HEAD_BYTES_MAX: usize = 16 << 10;
 /// Time without a turn after which the main loop counts as stuck for good, in milliseconds.
 pub const MAIN_LOOP_STILL_MS_MAX: u64 = 10_000;
+/// Time for which a removed node is shown.
+pub(crate) const REMOVED_SHOWN_MS: u64 = 7 * 24 * 3_600_000;
+/// Time between two checks for added and removed nodes.
+pub(crate) const ROSTER_CHECK_MS: u64 = 1_000;
 /// Maximum time to check whether a node has caught up with its leader, in milliseconds.
 pub const READY_MS_MAX: u64 = 5_000;
 /// Upper end of the first bucket for the times that entries take, in seconds. Each further bucket is twice as wide.
@@ -158,6 +162,18 @@ pub const BLOBS_BYTES_MAX: u64 = 64 << 30;
 pub const BLOBS_MAX: usize = 1_000_000;
 /// Interval between checks for missing and unneeded blobs, in milliseconds.
 pub const BLOBS_TENDED_MS: u64 = 60_000;
+/// Time between two checks whether a scheduled backup is due.
+pub const BACKUP_CHECK_MS: u64 = 1_000;
+/// Time after which a failed backup is tried again, unless the schedule is faster.
+pub const BACKUP_RETRY_MS: u64 = 300_000;
+/// Longest wait for one node's scheduled backup. The leader then asks the next node.
+pub const BACKUP_MS_MAX: u64 = 2 * 3_600_000;
+/// Backups that one node sends to clients at once.
+pub const BACKUP_EXPORTS_MAX: usize = 2;
+/// Longest time in which a client reads nothing of a backup. It may be uploading a part.
+pub const BACKUP_STALL_MS_MAX: u64 = 300_000;
+/// Space above the reserve of the data directory that a scheduled backup leaves free.
+pub const BACKUP_DISK_MARGIN_BYTES: u64 = 64 << 20;
 /// Time that an unreferenced blob is kept after it was last uploaded or requested, in milliseconds.
 pub const BLOBS_KEPT_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Maximum number of client uploads at one time. The same limit applies separately to copies from other nodes. Further
@@ -201,6 +217,8 @@ pub const CERTIFICATE_WARNING_DAYS: u64 = 14;
 pub(crate) const AUDIT_FILE_BYTES_MAX: u64 = 4 << 20;
 /// Maximum number of files for changes, and separately for refused calls.
 pub(crate) const AUDIT_FILES_MAX: usize = 8;
+/// Additions of tasks that the audit trail remembers, so that it records each only once.
+pub(crate) const AUDIT_ADDITIONS_MAX: usize = 16_384;
 /// Maximum number of lines of the audit trail that wait for the disk.
 pub(crate) const AUDIT_ROWS_WAITING_MAX: usize = 4_096;
 

@@ -14,7 +14,7 @@ use super::needs::resource;
 use super::read::FreshnessArgs;
 use super::value;
 use crate::limits::SLOTS_MAX;
-use crate::logging::LogLevel;
+use crate::logging::{LogFormat, LogLevel};
 
 /// Flags and variables of a coordinator. The file of `--config` may supply the missing ones, and everything else has a
 /// default.
@@ -65,6 +65,13 @@ pub(crate) struct CoordinatorArgs {
     /// Further host names for the web pages and the HTTP API, such as that of a load balancer
     #[arg(long, value_name = "NAME,NAME", env = "MUSTER_ALLOW_HOST", hide_env_values = true)]
     pub(crate) allow_host: Vec<String>,
+    /// Folder or s3://BUCKET/PREFIX for scheduled backups (`muster backup schedule`)
+    #[arg(long, value_name = "STORE", env = "MUSTER_BACKUP_STORE", hide_env_values = true,
+          value_parser = super::backup::location)]
+    pub(crate) backup_store: Option<muster_backup::Location>,
+    /// Check the settings, print the version, and exit; used before a restart
+    #[arg(long, hide = true)]
+    pub(crate) preflight: bool,
     /// Accept all users of this machine, and other machines, without TLS or authentication
     #[arg(long, value_name = "BOOL", env = "MUSTER_INSECURE", hide_env_values = true, num_args = 0..=1,
           require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new())]
@@ -93,6 +100,9 @@ pub(crate) struct CoordinatorArgs {
     /// Log level on standard error; MUSTER_LOG also takes filters [default: warn]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<LogLevel>,
+    /// Format of the log [default: text]
+    #[arg(long, value_name = "FORMAT")]
+    pub(crate) log_format: Option<LogFormat>,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -125,12 +135,18 @@ pub(crate) struct WorkerArgs {
     /// Report that nothing of a killed worker runs any more, instead of starting a worker; used by the worker's keeper
     #[arg(long, value_name = "ERRAND", hide = true)]
     pub(crate) farewell: Option<String>,
+    /// Check the settings, print the version, and exit; used before a restart
+    #[arg(long, hide = true)]
+    pub(crate) preflight: bool,
     /// Space for project files that are kept for later runs, such as 10GiB
     #[arg(long, value_name = "SIZE", value_parser = value::bytes, default_value_t = muster_worker::limits::WORKSPACE_CACHE_BYTES)]
     pub(crate) cache_bytes: u64,
     /// Log level on standard error; MUSTER_LOG also takes filters [default: warn]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<LogLevel>,
+    /// Format of the log [default: text]
+    #[arg(long, value_name = "FORMAT")]
+    pub(crate) log_format: Option<LogFormat>,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -142,6 +158,9 @@ pub(crate) struct NodesArgs {
     /// Show a checksum of each node's state; nodes at the same applied entry must match
     #[arg(long)]
     pub(crate) checksum: bool,
+    /// Add nodes removed in the last 7 days to JSON output; the table always has them
+    #[arg(long)]
+    pub(crate) removed: bool,
     #[command(flatten)]
     pub(crate) freshness: FreshnessArgs,
 }

@@ -1,6 +1,8 @@
 //! Definition of the command line and its help. The modules in `cmd` execute the commands.
 
+pub(crate) mod backup;
 pub(crate) mod cluster;
+pub(crate) mod doctor;
 pub(crate) mod identity;
 pub(crate) mod local_cluster;
 #[cfg(test)]
@@ -12,6 +14,7 @@ pub(crate) mod read;
 #[cfg(test)]
 mod reference;
 pub(crate) mod report;
+pub(crate) mod rolling;
 pub(crate) mod run;
 pub(crate) mod tenants;
 pub(crate) mod value;
@@ -177,6 +180,14 @@ pub(crate) enum Command {
     Nodes(cluster::NodesArgs),
     /// Add, remove or replace coordinators while the cluster works
     Admin(cluster::AdminArgs),
+    /// Check that this machine is fit for a coordinator or a worker
+    Doctor(doctor::DoctorArgs),
+    /// Create, schedule, verify and restore backups
+    Backup(backup::BackupArgs),
+    /// Switch coordinators and workers to a newly installed muster, while runs continue
+    Upgrade(rolling::UpgradeArgs),
+    /// Restart coordinators and workers, while runs continue
+    Restart(rolling::RestartArgs),
     /// Watch the health of a cluster
     Monitor(monitor::MonitorArgs),
     /// Diagnose a cluster, and repair it

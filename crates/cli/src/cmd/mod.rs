@@ -4,12 +4,14 @@
 mod attach;
 mod audit;
 pub(crate) mod background_submit;
+mod backup;
 pub(crate) mod bench;
 mod cancel;
 mod certs;
 mod cluster;
 mod completions;
 mod coordinator;
+mod doctor;
 mod draft;
 mod drain;
 pub(crate) mod ended;
@@ -32,6 +34,7 @@ mod reporting;
 mod rerun;
 mod resolve;
 mod resume;
+mod rolling;
 mod run;
 mod runs;
 mod selection;
@@ -109,8 +112,12 @@ pub(crate) async fn run(cli: Cli) -> CommandResult {
         Command::Cluster(args) => Box::pin(cluster::cluster(&context, &args)).await,
         Command::Nodes(args) => nodes::nodes(&context, &args).await,
         Command::Admin(args) => nodes::admin(&context, args).await,
+        Command::Backup(args) => Box::pin(backup::backup(&context, &args)).await,
+        Command::Upgrade(args) => Box::pin(rolling::roll(&context, &args.options, rolling::Goal::Upgrade)).await,
+        Command::Restart(args) => Box::pin(rolling::roll(&context, &args.options, rolling::Goal::Restart)).await,
         Command::Monitor(args) => Box::pin(monitor::monitor(&context, &args)).await,
         Command::Recover(args) => Box::pin(recover::recover(&context, &args)).await,
+        Command::Doctor(args) => Box::pin(doctor::doctor(&context, &args)).await,
         Command::Certs(args) => certs::certs(&context, args),
         Command::Token(args) => token::token(&context, args).await,
         Command::Workers(args) => workers::workers(&context, &args).await,

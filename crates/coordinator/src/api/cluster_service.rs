@@ -41,6 +41,7 @@ impl Cluster for ClusterService {
         self.shared.check_leads()?;
         let change = understood(request.into_inner())?;
         tracing::info!(?change, "cluster change requested");
+        self.shared.roster.note_members(self.shared.consensus.as_ref(), self.shared.config.clock.as_ref());
         match self.shared.consensus.change(change).await {
             Ok(done) => Ok(Response::new(ClusterChangeReply { done })),
             Err(error @ ChangeError::NotLeader) => Err(retryable(Status::unavailable(error.to_string()))),
@@ -106,6 +107,7 @@ pub(crate) fn nodes(shared: &Shared) -> NodesReply {
     NodesReply {
         node: status.node,
         cluster: status.cluster,
+        removed: shared.roster.removed(shared.consensus.as_ref(), shared.config.clock.as_ref()),
         term: status.term,
         leader: leadership.leader.map(|leader| leader.name).unwrap_or_default(),
         applied_index: status.applied_index,

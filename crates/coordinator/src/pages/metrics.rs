@@ -28,8 +28,9 @@ pub(super) fn text(shared: &Shared) -> String {
     of_node(&mut registry, shared, &gauges);
     of_leader(&mut registry, shared, &gauges);
     let seen = shared.read(StateValues::of);
-    of_cluster(&mut registry, &seen);
+    of_cluster(&mut registry, &seen, shared.config.clock.wall_ms());
     of_totals(&mut registry, &seen.totals);
+    of_backups(&mut registry, shared);
     let mut text = String::new();
     prometheus_text::encode(&mut text, &registry).expect("strings take everything");
     text
@@ -147,6 +148,8 @@ fn number_of(level: Level) -> u64 {
 struct StateValues {
     totals: Totals,
     runs: u64,
+    /// Time at which the oldest run with pending tasks and no lease was opened; `u64::MAX` without such a run.
+    waiting_since_ms: u64,
     tasks: Ledger,
     slots: u64,
     /// Number of workers in each of [`STANDS`].
@@ -184,6 +187,7 @@ impl StateValues {
         let mut seen = Self {
             totals: state.totals().clone(),
             runs: 0,
+            waiting_since_ms: u64::MAX,
             tasks: Ledger::default(),
             slots: 0,
             stands: [0; STANDS.len()],
@@ -194,6 +198,9 @@ impl StateValues {
         for run in state.live_runs() {
             let ledger = run.ledger();
             seen.runs += 1;
+            if ledger.pending > 0 && ledger.leased == 0 {
+                seen.waiting_since_ms = seen.waiting_since_ms.min(run.opened_wall_ms());
+            }
             seen.tasks.pending += ledger.pending;
             seen.tasks.suspect += ledger.suspect;
             seen.tasks.leased += ledger.leased;
@@ -214,8 +221,10 @@ impl StateValues {
 
 /// Registers the current values of the replicated state. They are the same on every node, as far as each node has
 /// applied it.
-fn of_cluster(registry: &mut Registry, seen: &StateValues) {
+fn of_cluster(registry: &mut Registry, seen: &StateValues, wall_ms: u64) {
     gauge(registry, "runs", "Runs that have not ended", seen.runs);
+    let help = "Age of the oldest run that has pending tasks and no leased one";
+    gauge(registry, "waiting_run_age_seconds", help, wall_ms.saturating_sub(seen.waiting_since_ms) / 1_000);
     let tasks = &seen.tasks;
     let phases = [
         ("pending", tasks.pending),
@@ -252,4 +261,16 @@ fn of_totals(registry: &mut Registry, totals: &Totals) {
     counter(registry, "reclassed", "Failed attempts that were laid to their worker", totals.reclassed);
     counter(registry, "worker_circuits_opened", "Openings of circuits of workers", totals.circuits_opened);
     counter(registry, "test_circuits_opened", "Openings of circuits of tests", totals.test_circuits_opened);
+}
+
+/// Registers the metrics of backups. They have no value in a cluster that does not use backups.
+fn of_backups(registry: &mut Registry, shared: &Shared) {
+    let backups = shared.read(|state| state.backups().cloned()).unwrap_or_default();
+    let every_s = backups.schedule.map(|schedule| schedule.every_s);
+    let last_s = backups.last.map(|last| last.created_ms / 1_000).or_else(|| every_s.map(|_| 0));
+    let help = "Unix time of the newest verified backup; 0 with a schedule and no backup yet";
+    registry.register("backup_last_success_timestamp_seconds", help, Maybe(last_s.map(ConstGauge::new)));
+    registry.register("backup_interval_seconds", "Time between scheduled backups", Maybe(every_s.map(ConstGauge::new)));
+    let failed = every_s.map(|_| ConstGauge::new(u64::from(!backups.failure.is_empty())));
+    registry.register("backup_failed", "1 if the last scheduled backup failed", Maybe(failed));
 }

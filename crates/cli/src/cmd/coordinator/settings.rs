@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::ValueEnum;
+use muster_backup::Location;
 use muster_core::limits::LEASE_TTL_MS;
 use muster_input::{Document, FileError};
 use muster_raft::Timing;
@@ -19,7 +20,7 @@ use crate::limits::{
     CONFIG_FILE_BYTES_MAX, ELECTION_TIMEOUT_MS_MAX, ELECTION_TIMEOUT_MS_MIN, HEARTBEAT_INTERVAL_MS_MAX,
     HEARTBEAT_INTERVAL_MS_MIN, MEMORY_LIMIT_MIN, WORKER_TIMEOUT_ELECTIONS_MIN, WORKER_TIMEOUT_MAX, WORKER_TIMEOUT_MIN,
 };
-use crate::logging::LogLevel;
+use crate::logging::{LogFormat, LogLevel};
 
 /// Default address on which a coordinator listens.
 const LISTEN: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 8080);
@@ -34,12 +35,15 @@ pub(crate) struct Settings {
     pub(crate) peers: Vec<String>,
     pub(crate) allow_host: Vec<String>,
     pub(crate) tokens: Option<PathBuf>,
+    pub(crate) backup_store: Option<Location>,
+    pub(crate) preflight: bool,
     pub(crate) insecure: bool,
     pub(crate) timing: Timing,
     pub(crate) worker_timeout: Duration,
     pub(crate) memory_limit: Option<ByteSize>,
     /// Log level from the file. The flag and `MUSTER_LOG` take precedence.
     pub(crate) log_level: Option<LogLevel>,
+    pub(crate) log_format: LogFormat,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) access: AccessArgs,
 }
@@ -55,6 +59,7 @@ struct NodeFile {
     peers: Vec<String>,
     allow_host: Vec<String>,
     tokens: Option<PathBuf>,
+    backup_store: Option<Location>,
     insecure: Option<bool>,
     heartbeat_interval: Option<u64>,
     election_timeout_min: Option<u64>,
@@ -62,15 +67,17 @@ struct NodeFile {
     worker_timeout: Option<Duration>,
     memory_limit: Option<ByteSize>,
     log_level: Option<LogLevel>,
+    log_format: Option<LogFormat>,
     data_dir: Option<PathBuf>,
     tls_ca: Option<PathBuf>,
     tls_cert: Option<PathBuf>,
     tls_key: Option<PathBuf>,
 }
 
-const KEYS: [&str; 18] = [
+const KEYS: [&str; 20] = [
     "advertise",
     "allow-host",
+    "backup-store",
     "data-dir",
     "election-timeout-max",
     "election-timeout-min",
@@ -78,6 +85,7 @@ const KEYS: [&str; 18] = [
     "heartbeat-interval",
     "insecure",
     "listen",
+    "log-format",
     "log-level",
     "memory-limit",
     "node-id",
@@ -107,8 +115,11 @@ impl NodeFile {
             let text = file.setting(key)?.map(|text| value::milliseconds(&text));
             text.transpose().map_err(|_| file.wrong(key, "is not a number of milliseconds"))
         };
+        let dir = file.path().parent().unwrap_or_else(|| Path::new(""));
+        let store = file.setting("backup-store")?.map(|text| Location::parse(&text, dir));
         let listen = file.setting("listen")?.map(|text| value::listen(&text));
         let level = file.setting("log-level")?.map(|text| LogLevel::from_str(&text, true));
+        let format = file.setting("log-format")?.map(|text| LogFormat::from_str(&text, true));
         let levels = "must be off, error, warn, info, debug or trace";
         Ok(Self {
             node_id: file.setting("node-id")?,
@@ -118,6 +129,7 @@ impl NodeFile {
             peers: file.texts("peers")?.unwrap_or_default(),
             allow_host: file.texts("allow-host")?.unwrap_or_default(),
             tokens: file.file("tokens")?,
+            backup_store: store.transpose().map_err(|why| file.wrong("backup-store", &format!("is invalid: {why}")))?,
             insecure: file.boolean("insecure")?,
             heartbeat_interval: ms("heartbeat-interval")?,
             election_timeout_min: ms("election-timeout-min")?,
@@ -125,6 +137,7 @@ impl NodeFile {
             worker_timeout: file.duration("worker-timeout")?,
             memory_limit: file.size("memory-limit", MEMORY_LIMIT_MIN)?,
             log_level: level.transpose().map_err(|_| file.wrong("log-level", levels))?,
+            log_format: format.transpose().map_err(|_| file.wrong("log-format", "must be text or json"))?,
             data_dir: file.file("data-dir")?,
             tls_ca: file.file("tls-ca")?,
             tls_cert: file.file("tls-cert")?,
@@ -159,6 +172,8 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         peers: addresses(if args.peers.is_empty() { &file.peers } else { &args.peers }),
         allow_host: addresses(if args.allow_host.is_empty() { &file.allow_host } else { &args.allow_host }),
         tokens: args.tokens.clone().or(file.tokens),
+        backup_store: args.backup_store.clone().or(file.backup_store),
+        preflight: args.preflight,
         insecure: args.insecure.or(file.insecure).unwrap_or(false),
         timing: Timing {
             heartbeat_ms: args.heartbeat_interval.or(file.heartbeat_interval).unwrap_or(default.heartbeat_ms),
@@ -168,6 +183,7 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         worker_timeout: args.worker_timeout.or(file.worker_timeout).unwrap_or(Duration::from_millis(LEASE_TTL_MS)),
         memory_limit: args.memory_limit.or(file.memory_limit),
         log_level: file.log_level,
+        log_format: args.log_format.or(file.log_format).unwrap_or_default(),
         data_dir: global.data_dir.clone().or(file.data_dir),
         access: AccessArgs {
             tls_ca: access.tls_ca.clone().or(file.tls_ca),
