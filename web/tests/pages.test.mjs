@@ -28,6 +28,7 @@ before(async () => {
   project.start("run --cmds live.jsonl --run-id live");
   project.start("run --cmds live.jsonl --run-id training --needs gpu=1");
   await until(async () => (await api("runs/live")).ledger.leased && (await api("runs/training")).sealed);
+  await project.run("backup create ../backups");
   browser = await launch();
   context = await browser.newContext();
 });
@@ -49,7 +50,7 @@ for (const [name, hash, ...texts] of [
   ["run", "runs/nightly", "Exit code 1", "200 failed", "fixture database", "after KeyError", "before the first task"],
   ["task", "runs/nightly/tasks/240", "assert 85 == 80", "the test's", "Passed in 0 of 3 runs"],
   ["queue", "queue", "1 stuck", "gpu=1"],
-  ["cluster", "cluster", "1 coordinator may still be lost", "muster recover"],
+  ["cluster", "cluster", "1 coordinator may still be lost", "muster recover", /s ago$/],
 ]) {
   test(`page ${name}`, async (t) => {
     const page = await visit(t, hash);

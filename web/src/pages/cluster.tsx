@@ -32,6 +32,7 @@ function Cluster({ all, now }: { all: Api["Nodes"]; now: Api["Health"] }): VNode
   const { nodes, quorum, spare, leaders } = all;
   const last = Math.max(...nodes.map((node) => node.last_log ?? 0));
   const lost = nodes.filter((node) => !node.reachable).map((node) => node.id);
+  const backup = now.status.backups?.last;
   const terms = leaders.map((leader, at) => ({ ...leader, until: leaders[at + 1]?.since_ms }));
   return (
     <>
@@ -41,6 +42,8 @@ function Cluster({ all, now }: { all: Api["Nodes"]; now: Api["Health"] }): VNode
           of={{
             "Voters that answer": String(quorum + spare),
             Majority: quorum,
+            "Last backup": backup ? `${duration(Math.max(now.now_ms - backup.created_ms, 0) * 1e3)} ago` : "none",
+            "Backup error": now.status.backups?.failure,
             "Seen from": now.status.node,
             Version: now.status.version,
           }}

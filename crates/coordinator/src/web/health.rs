@@ -73,6 +73,13 @@ fn of_nodes(status: &StatusReply, members: &[MemberView]) -> Vec<String> {
     if let Some(days) = status.certificate_left_s.map(|left| left / 86_400).filter(|days| *days < 14) {
         texts.push(format!("The certificate of {} expires in {days} days.", status.node));
     }
+    let backups = status.backups.clone().unwrap_or_default();
+    let age_s = backups.last.map(|last| status.wall_ms.saturating_sub(last.created_ms) / 1_000);
+    if !backups.failure.is_empty() {
+        texts.push(format!("The last scheduled backup failed: {}.", backups.failure));
+    } else if backups.schedule.zip(age_s).is_some_and(|(schedule, age_s)| age_s / 2 > schedule.every_s) {
+        texts.push("The scheduled backup is overdue.".into());
+    }
     texts
 }
 
