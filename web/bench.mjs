@@ -60,12 +60,19 @@ async function load(pid) {
   return (ticks() - before) / 30;
 }
 
+/** Compares each time with watchers with the times before and after it, because the load drifts. */
 async function watching(url, pid) {
-  const without = await load(pid);
-  const pages = await Promise.all(Array.from({ length: 10 }, () => open(browser, url)));
-  for (const page of pages) await page.locator(".timeline").waitFor();
-  print("leader without and with ten watchers", [without, await load(pid)], "% of a core");
-  for (const page of pages) await page.close();
+  const without = [await load(pid)];
+  const added = await thrice(async () => {
+    const pages = await Promise.all(Array.from({ length: 10 }, () => open(browser, url)));
+    for (const page of pages) await page.locator(".timeline").waitFor();
+    const watched = await load(pid);
+    for (const page of pages) await page.close();
+    without.push(await load(pid));
+    return watched - (without.at(-1) + without.at(-2)) / 2;
+  });
+  print("leader without watchers", without, "% of a core");
+  print("ten watchers add", added, "% of a core");
 }
 
 try {
@@ -104,7 +111,7 @@ try {
   await until(async () => (await api("workers")).workers.length === 200);
   await pause(30_000);
   const now = await until(() => project.leader());
-  await thrice(() => watching(`http://${now.address}/#/runs/huge`, now.process.pid));
+  await watching(`http://${now.address}/#/runs/huge`, now.process.pid);
 } finally {
   await browser.close();
   await project.stop();

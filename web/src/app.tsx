@@ -63,7 +63,8 @@ function watchHealth(): () => void {
     health.value = {
       data: await get<Api["Health"]>("health", AbortSignal.any([stop, AbortSignal.timeout(HEALTH_MS_MAX)])),
     };
-    return POLL_MS;
+    // This asks every node, and a page of a run needs it only for its warning.
+    return POLL_MS * (route.value.pathname.startsWith("/runs/") ? 3 : 1);
   };
   return poll(step, (error) => {
     health.value = { ...health.value, error };

@@ -93,9 +93,11 @@ function Rows({ source, live, link, query }: Props & { query: string }): VNode {
     return poll(async (signal) => {
       const next = wanted.current;
       if (next !== offset || (live && Date.now() > due)) {
-        setLoaded({ ...(await source(query, next, 3 * BLOCK, signal)), offset: next });
+        const page = await source(query, next, 3 * BLOCK, signal);
+        setLoaded({ ...page, offset: next });
         setError("");
-        [offset, due] = [next, Date.now() + POLL_MS];
+        // In a long list, the rows in view seldom change.
+        [offset, due] = [next, Date.now() + POLL_MS * (page.total > 10_000 ? 4 : 1)];
       }
       return 50;
     }, setError);
