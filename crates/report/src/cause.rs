@@ -27,6 +27,12 @@ static COMPILER: LazyLock<Regex> = LazyLock::new(|| {
         r"|[^ \n]+\([0-9,]+\): error TS.*|[^ \n]+\.go:[0-9]+:[0-9]+: .*)",
     ))
 });
+/// A runtime's reason for ending its process. Many different faults end in the same signal.
+static LAST_WORDS: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"(fatal (runtime )?error|Fatal Python error|what\(\)|free\(\)): .*|(Assertion|memory allocation) .* failed|SUMMARY: .*",
+    )
+});
 static FIXTURE: LazyLock<Regex> = LazyLock::new(|| pattern(r"@[a-z_.]*fixture.*\n +(?:async )?def ([^(\n]+)\("));
 /// The exception that led to another one, in a traceback of pytest.
 static CHAIN: LazyLock<Regex> = LazyLock::new(|| {
@@ -74,10 +80,11 @@ impl Cause {
     /// Returns the cause without its id, and the text that must be equal within a group.
     fn of_report(name: &str, report: &AttemptReport) -> (Self, String) {
         let by_title = |title: String| (Self::titled(title.clone()), title);
-        if report.outcome() == Outcome::Crashed && report.signal != 0 {
-            return by_title(format!("killed by {}", attempt::signal_name(report.signal)));
-        }
         let (end, output) = (attempt::end(report), output(report));
+        if report.outcome() == Outcome::Crashed && report.signal != 0 {
+            let said = LAST_WORDS.find(&output).map(|said| format!(": {}", said.as_str())).unwrap_or_default();
+            return by_title(format!("killed by {}{said}", attempt::signal_name(report.signal)));
+        }
         let end = end.strip_prefix("failed: ").unwrap_or(&end).to_owned();
         // pytest gives the place of the test that asked for the missing fixture.
         if report.outcome() == Outcome::Lost || end.starts_with("error at setup: fixture '") {
