@@ -22,6 +22,8 @@ use super::{cluster, ends, events, guards, health, history, output, runs, sign_i
 use crate::auth::caller::Caller;
 use crate::shared::Shared;
 
+const NO_SUCH_PATH: &str = "no such path: there are /, /metrics, /livez and /readyz, and those in /api/v1/openapi.json";
+
 #[derive(OpenApi)]
 #[openapi(
     info(title = "muster", version = "1", description = "Read-only. An answer that no leader has confirmed also has `stale_as_of`."),
@@ -70,11 +72,9 @@ pub(crate) fn router(shared: &Arc<Shared>, hosted: bool) -> Router {
     Router::from(api())
         .route("/", get(index))
         .route("/api/v1/openapi.json", get(async || Json(&*DOCUMENT)))
-        .fallback(async || {
-            Problem::new(StatusCode::NOT_FOUND, "no such path: /api/v1/openapi.json lists those of the API")
-        })
         .method_not_allowed_fallback(async || Problem::new(StatusCode::METHOD_NOT_ALLOWED, "see the Allow header"))
         .layer(middleware::from_fn_with_state(Arc::clone(&app), guarded))
+        .fallback(async || guards::harden(Problem::new(StatusCode::NOT_FOUND, NO_SUCH_PATH).into_response()))
         .with_state(app)
 }
 
