@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 fn manuals(dir: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("readable").path()) {
         let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        if entry.is_dir() && !name.starts_with('.') && name != "target" {
+        if entry.is_dir() && !name.starts_with('.') && name != "target" && name != "node_modules" {
             manuals(&entry, found);
         } else if name.ends_with(".md") {
             found.push(entry);
