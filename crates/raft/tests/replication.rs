@@ -10,6 +10,8 @@ mod net;
 #[cfg(feature = "failpoints")]
 #[path = "common/planted.rs"]
 mod planted;
+#[path = "replication/probes.rs"]
+mod probes;
 
 use std::time::Duration;
 

@@ -102,6 +102,9 @@ impl Peer {
         };
         let answer = self.me.ask(self.asked(Purpose::Control, question, true), |_| true).await?;
         let answer: VoteAnswer = answer.map_err(io::Error::other)?;
+        if answer.granted && !pre {
+            self.me.shared_logs.note_vote(self.target, &rpc, log_id(answer.last.as_ref()));
+        }
         Ok(VoteResponse {
             vote: Vote::from(&answer.vote),
             vote_granted: answer.granted,
@@ -111,6 +114,9 @@ impl Peer {
 
     /// Sends a request that is the only one of its series, such as a heartbeat.
     async fn append_one(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> AppendResult {
+        if let Some(matched) = self.me.shared_logs.answer(self.target, request) {
+            return Ok(Ok(Some(matched)));
+        }
         let sent = (request.prev_log_id, last_of(request));
         let is_heartbeat = request.entries.is_empty();
         let begun = Instant::now();

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::Dial;
 use super::pool::Pool;
+use super::probes::SharedLogs;
 use super::refusals::Refusals;
 use super::vote_guard::VoteGuard;
 use crate::disk::Disk;
@@ -38,6 +39,7 @@ pub(crate) struct LocalNode {
     /// Connections to peers.
     pub(super) pool: Pool,
     pub(super) refusals: Refusals,
+    pub(super) shared_logs: SharedLogs,
     /// Answer times of the peers.
     delays: Mutex<Delays>,
     /// The longest election timeout, as configured.
@@ -71,6 +73,7 @@ impl LocalNode {
             handed: Mutex::default(),
             stood: Mutex::default(),
             pool: Pool::default(),
+            shared_logs: SharedLogs::default(),
             refusals: Refusals::default(),
             delays: Mutex::default(),
             election,

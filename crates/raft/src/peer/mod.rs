@@ -28,6 +28,7 @@ pub(crate) mod local_node;
 pub(crate) mod messages;
 mod moves;
 mod pool;
+mod probes;
 mod refusals;
 pub(crate) mod server;
 pub(crate) mod transfer;

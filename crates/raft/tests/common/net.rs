@@ -48,14 +48,16 @@ struct Position {
     index: u64,
 }
 
+/// Returns the index of the entry that a message confirms, if any.
+fn confirmed(kind: u8, payload: &[u8]) -> Option<u64> {
+    (kind == 4).then(|| Appended::decode(payload).expect("it is intact"))?.matched.map(|at| at.index)
+}
+
 impl Held {
     /// Returns true if a message is such an answer. `kind`: the byte that identifies the message.
     fn is(self, kind: u8, payload: &[u8]) -> bool {
         match self {
-            Self::Appended(from) => {
-                let matched = || Appended::decode(payload).expect("it is intact").matched;
-                kind == 4 && matched().is_some_and(|at| at.index >= from)
-            }
+            Self::Appended(from) => confirmed(kind, payload) >= Some(from),
             Self::Votes => kind == 6,
             Self::SnapshotsWanted => kind == 12,
         }
@@ -76,6 +78,8 @@ pub(crate) struct Net {
     holding: watch::Sender<Option<(Held, String)>>,
     /// Number of answers that were held back.
     held: watch::Sender<usize>,
+    /// Indexes of the entries that answers have confirmed.
+    pub(crate) confirmed: Mutex<BTreeSet<u64>>,
     /// Delay of all data in each direction.
     pub(crate) delay: Mutex<Duration>,
 }
@@ -94,6 +98,7 @@ impl Net {
             in_vain: watch::Sender::default(),
             holding: watch::Sender::default(),
             held: watch::Sender::default(),
+            confirmed: Mutex::default(),
             delay: Mutex::default(),
         })
     }
@@ -164,6 +169,7 @@ impl Net {
             let [l0, l1, l2, l3, kind, ..] = header;
             let mut payload = vec![0; u32::from_le_bytes([l0, l1, l2, l3]) as usize];
             from.read_exact(&mut payload).await?;
+            locked(&self.confirmed).extend(confirmed(kind, &payload));
             let held = holds(&holding.borrow(), kind, &payload);
             if held {
                 self.held.send_modify(|held| *held += 1);
