@@ -1,5 +1,6 @@
 """Entry. Kept to what any Python 3 can read, so that one that is too old can be told apart from a defect."""
 
+import gc
 import json
 import os
 import socket
@@ -76,6 +77,9 @@ def main():
     if sys.path and os.path.abspath(sys.path[0]) == here:
         del sys.path[0]
     compiler = compile_beside(here)
+    # Importing pytest makes many objects and hardly any garbage.
+    collects = gc.isenabled()
+    gc.disable()
     reason = unfit()
     if compiler:
         os.waitpid(compiler, 0)
@@ -90,6 +94,12 @@ def main():
     spec.loader.exec_module(package)
     from muster_pytest import entry
 
+    if hasattr(gc, "freeze"):
+        # Makes all objects old without looking at them.
+        gc.freeze()
+        gc.unfreeze()
+    if collects:
+        gc.enable()
     return entry.run(sys.argv[1:])
 
 

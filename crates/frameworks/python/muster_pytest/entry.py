@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from muster_pytest import capture, environment, opened, processes, wire
+from muster_pytest import capture, environment, opened, processes, shutdown, wire
 from muster_pytest.plugin import Plugin
 
 _exit = os._exit
@@ -29,6 +29,8 @@ def run(arguments):
         sys.path.append(here)
     sys.argv = ["pytest", *arguments]
     plugin = Plugin(context)
+    # Exit handlers run in reverse order, so those of the suite come before this one.
+    atexit.register(exit_quickly, plugin.watch.opened)
     try:
         code = int(pytest.main(list(arguments), plugins=[plugin]))
     except pytest.UsageError as error:
@@ -55,6 +57,11 @@ def run(arguments):
         processes.tell(threads)
         leave(code)
     return code
+
+
+def exit_quickly(files: opened.Opened) -> None:
+    if files.is_all_closed():
+        shutdown.skip_freeing()
 
 
 def why(plugin, code, arguments):

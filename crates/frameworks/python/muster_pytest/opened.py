@@ -45,6 +45,10 @@ class Opened:
     def __init__(self) -> None:
         self.before = set(filter(None, map(identity, descriptors())))
 
+    def is_all_closed(self) -> bool:
+        """Whether nothing new is open. False where that cannot be seen."""
+        return bool(self.before) and self.before.issuperset(filter(None, map(identity, descriptors())))
+
     def shared(self) -> Iterator[str]:
         """What forked processes would disturb one another with, in words."""
         for descriptor in descriptors():

@@ -1,0 +1,33 @@
+"""What Python does when it exits still happens."""
+
+import pytest
+
+KEPT = {
+    "finalizer": "Kept()",
+    "generator": "generator(); next(loop.kept)",
+}
+
+
+@pytest.mark.parametrize("kind", KEPT)
+def test_objects_of_the_suite_are_finalized(suite, keeper, kind):
+    folder = suite(
+        test_a=f"""
+        import gc, os
+        def done(open=os.open, write=os.write, flags=os.O_WRONLY | os.O_CREAT):
+            write(open("done", flags), b"x")
+        class Kept:
+            def __del__(self, done=done): done()
+        def generator(done=done):
+            try: yield
+            finally: done()
+        class Loop: pass
+        loop = Loop()
+        loop.itself = loop
+        def test_0():
+            assert gc.isenabled()
+            loop.kept = {KEPT[kind]}
+        """
+    )
+    keeper.run_all(env={"MUSTER_SLOTS": "1", "MUSTER_ONLY_WORKER": "1"})
+    assert keeper.finish()[0] == 0
+    assert (folder / "done").read_text() == "x"
