@@ -33,6 +33,31 @@ def test_buy(number): assert SHOP == ['bread']
 }
 
 #[test]
+fn needed_order_is_named_and_remembered() {
+    let text = "\
+import os, time, pytest
+SHOP = []
+
+def test_open():
+    # Until the other slot has tried many tests without this one.
+    while not os.path.exists('tried') or os.path.getsize('tried') < 30: time.sleep(0.01)
+    SHOP.append('bread')
+
+@pytest.mark.parametrize('number', range(80))
+def test_buy(number):
+    with open('tried', 'a') as file: file.write('\\n')
+    assert SHOP == ['bread']
+";
+    let Some(suite) = Suite::new(&[("test_shop.py", text)]) else { return };
+    let first = suite.muster(&["--slots", "2"]).exits(0);
+    first.says("81 selected = 81 passed").says("passed in pytest's: test_shop.py::test_buy[");
+    let tried = suite.sandbox.read("tried").len();
+    // Another command, so that the run does not count as a quick one.
+    suite.muster(&["--slots", "2", "-k", "test"]).exits(0);
+    assert_eq!(suite.sandbox.read("tried").len(), tried + 80);
+}
+
+#[test]
 fn second_quick_run_uses_one_process() {
     let text = "\
 def test_a(request):

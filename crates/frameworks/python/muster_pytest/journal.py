@@ -148,6 +148,9 @@ class Journal:
         if self.size:
             self.append({"output": dict(workeroutput)})
 
+    def keep_reordered(self, nodeid: str) -> None:
+        self.append({"reordered": nodeid})
+
     def keep_left(self, names: list[str]) -> None:
         if names:
             self.append({"left": names})

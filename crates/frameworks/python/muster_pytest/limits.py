@@ -22,8 +22,10 @@ JOURNAL_BYTES_MAX = 256 << 20
 HELD_CHARS_MAX = 16 << 20
 # How long the answer to a `want` is waited for where nothing depends on it.
 ANSWER_MS = 2
-# Failures of one runner that are tried again behind the tests that are listed before them.
-DOUBTS_MAX = 10
+# Files of one runner whose failures are tried again behind the tests that are listed before them.
+DOUBTED_FILES_MAX = 10
+# Files that are named because their tests passed only then.
+REORDERED_TOLD_MAX = 10
 # How long those tests may take together, and how much longer the one that is running then.
 BEFORE_S = 60
 BEFORE_ONE_S = 240

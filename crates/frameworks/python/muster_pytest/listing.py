@@ -4,7 +4,7 @@ import platform
 
 import pytest
 
-from muster_pytest import limits, order, outcome, scopes, wire
+from muster_pytest import limits, order, outcome, reordered, scopes, wire
 
 
 def clean(text):
@@ -61,7 +61,7 @@ class Listing:
 
     def rows(self):
         known, places = scopes.Scopes(), {}
-        ordered = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)])
+        ordered = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)], reordered.remembered(self.config))
         for name, test in self.tests.items():
             if isinstance(test, Stand):
                 row = {"item": name, "file": test.file, "line": test.line, "scope": "function", "class": "", "mark": ""}

@@ -17,9 +17,10 @@ NAMING = ("before", "after", "on", "depends")
 SESSION = "order"
 
 
-def groups(items: list[pytest.Item]) -> dict[pytest.Item, str]:
+def groups(items: list[pytest.Item], whole_files: set[str]) -> dict[pytest.Item, str]:
     """The group of each test that has one. A mark speaks for all tests of its file: those without one may build on it."""
     found = Found()
+    found.files = {file: file for file in whole_files}
     for item in items:
         found.look_at(item)
     found.join()

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from muster_pytest import beside, child, journal, processes
+from muster_pytest import beside, child, journal, processes, reordered
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -79,6 +79,7 @@ class Replay:
     def end_workers(self) -> None:
         """Every worker has left what it had to say, or died."""
         processes.tell([name for record in self.found for name in record.get("left", ())])
+        reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record])
         ended: dict[int, tuple[child.Node, str | None]] = {}
         for record in self.found:
             if "worker" in record:

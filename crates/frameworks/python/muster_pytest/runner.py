@@ -270,6 +270,8 @@ class Runner:
             result["doubtful"] = True
         else:
             self.journal.keep(item, self.reports)
+        if entry.get("in_order") and result["outcome"] == "passed":
+            self.journal.keep_reordered(item.nodeid)
         return result, text
 
     def leave(self):

@@ -26,8 +26,8 @@ class Sequence:
         self.tests = tests
         self.positions: dict[str, list[str]] = {}
         self.names: list[str] = []
-        # Failures that were doubted.
-        self.doubts = 0
+        # Files in which a failure was doubted. Each costs a new process, however many of its tests fail.
+        self.doubted: set[str] = set()
 
     def add(self, name: str) -> None:
         self.names.append(name)
@@ -55,7 +55,7 @@ class Sequence:
 
     def is_doubtful(self) -> bool:
         """Whether a failure of the last test may come of the order."""
-        if self.doubts >= limits.DOUBTS_MAX or self.is_in_order():
-            return False
-        self.doubts += 1
-        return True
+        file = file_of(self.tests[self.names[-1]])
+        if file not in self.doubted and len(self.doubted) < limits.DOUBTED_FILES_MAX and not self.is_in_order():
+            self.doubted.add(file)
+        return file in self.doubted

@@ -75,20 +75,15 @@ def test_only_the_last_result_reaches_the_controller(suite, keeper):
         """,
         test_a=BUILDING,
     )
-    assert keeper.share(slots=2) == (0, "{'passed': 3, 'failed': 1}\n")
+    code, said = keeper.share(slots=2)
+    assert (code, said.splitlines()[-1]) == (0, "{'passed': 3, 'failed': 1}")
 
 
-def test_doubts_are_bounded(suite, keeper):
-    suite(
-        test_a="""
-        import pytest
-        @pytest.mark.parametrize("number", range(14))
-        def test_0(number): assert False
-        """
-    )
+def test_doubts_are_bounded_by_files(suite, keeper):
+    suite(**{f"test_{file}": "".join(f"def test_{test}(): assert False\n" for test in range(2)) for file in range(12)})
     names = keeper.load()
     results = keeper.fork(0, 2).run(*reversed(names))
-    assert sum("doubtful" in result for result in results) == 10
+    assert ["doubtful" in result for result in results] == [True] * 20 + [False] * 4
 
 
 def test_a_test_ends_its_process_or_session_only_once(suite, keeper):
