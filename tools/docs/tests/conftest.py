@@ -46,7 +46,8 @@ def terminal(request, tmp_path):
         "PATH": f"{tmp_path / 'bin'}:{Path(sys.executable).parent}:{os.environ['PATH']}",
         "HOME": str(tmp_path),
         "RUSTUP_HOME": os.environ.get("RUSTUP_HOME", str(Path.home() / ".rustup")),
-        "GOCACHE": f"{sys.prefix}/go-cache",
+        # With an empty cache, -race first compiles the standard library.
+        "GOCACHE": os.environ.get("GOCACHE", str(Path.home() / ".cache/go-build")),
         "LANG": "C.UTF-8",
         "PYTHONDONTWRITEBYTECODE": "1",
         # A busy machine must not cause an election while a command checks the cluster's health.
