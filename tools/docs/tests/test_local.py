@@ -64,7 +64,6 @@ def test_go(terminal):
     assert re.search(r"shop\.go:\S+ 1 1", terminal.path("cover.out").read_text())
 
 
-@pytest.mark.xfail(strict=True, raises=AssertionError, reason="--cov without a source also measures muster's plugin")
 def test_coverage_without_configuration(terminal):
     samples.python(terminal)
     terminal.path(".coveragerc").unlink()

@@ -17,6 +17,9 @@ INTERNAL_ERROR = 3
 def hide():
     """Takes muster out of the modules that can be found: what replaces files or the clock for tests looks through all."""
     names = [name for name in sys.modules if name.partition(".")[0] == __package__]
+    for name in names:
+        # coverage.py skips names that begin with "<". Otherwise `--cov` without a source would measure muster, too.
+        sys.modules[name].__file__ = f"<muster>/{os.path.basename(sys.modules[name].__file__)}"
     return [sys.modules.pop(name) for name in names]
 
 

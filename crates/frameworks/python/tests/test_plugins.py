@@ -40,6 +40,7 @@ def plain(suite, *arguments):
     "arguments",
     [
         ["--cov=pkg", "--cov-report=term-missing"],
+        ["--cov", "--cov-report=term-missing"],
         ["--cov=pkg", "--cov-branch", "--cov-report=term-missing"],
         ["--cov=.", "--cov-context=test", "--cov-report=term-missing"],
     ],
