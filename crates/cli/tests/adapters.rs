@@ -163,6 +163,14 @@ fn configured(toml: &str) -> Sandbox {
 }
 
 #[test]
+fn exit_code_decides_about_a_retry() {
+    let sandbox = configured("[adapters.a]\nlist = 'echo 1; echo 75'\nrun = 'sh end {id}'\nparse = 'exitcode'\n");
+    sandbox.write("end", "echo >> ran-$1; exit $1");
+    sandbox.run("run --framework a --retries 1 --retry-on exit:75").exits(1);
+    assert_eq!([sandbox.read("ran-1"), sandbox.read("ran-75")], ["\n", "\n\n"]);
+}
+
+#[test]
 fn invalid_config_exits_2_with_place() {
     let adapter = "[adapters.a]\nlist = 'echo x'\nparse = 'exitcode'\n";
     for (toml, says) in [

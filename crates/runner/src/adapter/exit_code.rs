@@ -37,7 +37,14 @@ fn result(item: &Item, end: End) -> TestResult {
         Some(SKIPPED) => (Outcome::Skipped, "", how(end)),
         Some(_) => (Outcome::Failed, "call", how(end)),
     };
-    TestResult { token: item.token, outcome, phase: phase.to_owned(), message, ..TestResult::default() }
+    TestResult {
+        token: item.token,
+        outcome,
+        phase: phase.to_owned(),
+        message,
+        exit_code: end.code,
+        ..TestResult::default()
+    }
 }
 
 #[cfg(test)]

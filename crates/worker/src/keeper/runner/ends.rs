@@ -49,6 +49,9 @@ impl Keeper {
             exited.exit_code = result.exit_code.unwrap_or(-1);
             (exited.signal, exited.core_dumped) = (result.signal, result.core_dumped);
         }
+        if let Some(code) = result.exit_code.filter(|_| result.outcome == TestOutcome::Failed) {
+            exited.exit_code = code;
+        }
         exited.suspect = result.outcome == TestOutcome::Suspect;
         exited.ends_run = !result.stop.is_empty();
         self.runners.suites.observe(current.start.task.unwrap_or_default().run, wall_us);
