@@ -155,6 +155,12 @@ pub(crate) const WORKSPACE_FETCH_TRIES_MAX: u32 = 8;
 pub(crate) const WORKSPACE_FETCH_WAIT_MS: u64 = 50;
 /// Maximum time that a coordinator may send nothing of a requested file.
 pub(crate) const WORKSPACE_STALL_MS_MAX: u64 = 30_000;
+
+/// Maximum time for measuring the distance to the coordinators.
+pub(crate) const NEAREST_WAIT_MS_MAX: u64 = 2_000;
+
+/// Time for which a measured coordinator may be overtaken, in its round trips. A nearer one can connect in that time.
+pub(crate) const NEAREST_ROUND_TRIPS_MAX: u32 = 4;
 /// Maximum number of file parts between a connection and the disk.
 pub(crate) const WORKSPACE_CHUNKS_MAX: usize = 16;
 /// Maximum number of times that damaged files are fetched again for one workspace.

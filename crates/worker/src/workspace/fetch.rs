@@ -1,4 +1,4 @@
-//! Fetches workspace files from any coordinator that has them.
+//! Fetches workspace files from the nearest coordinator that provides them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,6 +14,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
 use super::cache::Cache;
+use super::nearest::nearest_first;
 use super::{SharedWorkspaces, Stop, Trouble};
 use crate::limits::{
     WORKSPACE_CHUNKS_MAX, WORKSPACE_FETCH_BYTES, WORKSPACE_FETCH_TRIES_MAX, WORKSPACE_FETCH_WAIT_MS,
@@ -34,16 +35,19 @@ pub(super) async fn fetch(
     let SharedWorkspaces { cache, channels, .. } = workspaces;
     let mut got = (0, 0);
     let mut said = String::new();
+    let mut order = Vec::new();
     for turn in 0..WORKSPACE_FETCH_TRIES_MAX {
         let missing: Vec<_> = wanted.iter().filter(|(digest, _)| !cache.holds(digest)).collect();
         if missing.is_empty() {
             return Ok(got);
         }
-        if turn > 0 {
+        if turn == 0 {
+            order = nearest_first(channels.len(), |node| ping(workspaces, node)).await;
+        } else {
             let wait = WORKSPACE_FETCH_WAIT_MS << turn.min(6);
             tokio::time::sleep(Duration::from_millis(wait)).await;
         }
-        let client = WorkersClient::new(channels[turn as usize % channels.len()].clone());
+        let client = WorkersClient::new(channels[order[turn as usize % order.len()]].clone());
         let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
         for request in requests(&missing) {
             let fetched = tokio::select! {
@@ -64,6 +68,22 @@ pub(super) async fn fetch(
         None => Ok(got),
         Some(digest) => Err(format!("cannot fetch blob {digest} of the workspace: {said}")),
     }
+}
+
+/// Asks a coordinator for no file at all. If this fails, a real request reports the reason.
+async fn ping(workspaces: &SharedWorkspaces, node: usize) -> bool {
+    let reply = WorkersClient::new(workspaces.channels[node].clone()).fetch(request_for(workspaces, &[])).await;
+    let Ok(reply) = reply else { return false };
+    reply.into_inner().message().await.is_ok()
+}
+
+fn request_for(workspaces: &SharedWorkspaces, digests: &[BlobDigest]) -> Request<FetchBlobs> {
+    let digests = digests.iter().map(|digest| digest.to_field()).collect();
+    let mut request = Request::new(FetchBlobs { digests });
+    if let Some(bearer) = &workspaces.bearer {
+        request.metadata_mut().insert("authorization", bearer.clone());
+    }
+    request
 }
 
 /// Divides the missing files into requests, each as large as the limits allow.
@@ -90,12 +110,7 @@ async fn fetch_some(
 ) -> Result<(), Status> {
     let stalled = |_| Status::deadline_exceeded(format!("received nothing for {WORKSPACE_STALL_MS_MAX} ms"));
     let patience = Duration::from_millis(WORKSPACE_STALL_MS_MAX);
-    let digests = digests.iter().map(|digest| digest.to_field()).collect();
-    let mut request = Request::new(FetchBlobs { digests });
-    if let Some(bearer) = &workspaces.bearer {
-        request.metadata_mut().insert("authorization", bearer.clone());
-    }
-    let asked = tokio::time::timeout(patience, client.fetch(request)).await;
+    let asked = tokio::time::timeout(patience, client.fetch(request_for(workspaces, &digests))).await;
     let mut stream = asked.map_err(stalled)??.into_inner();
     let (sender, receiver) = mpsc::channel(WORKSPACE_CHUNKS_MAX);
     let keep = Arc::clone(&workspaces.cache);

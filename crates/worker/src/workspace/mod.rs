@@ -21,6 +21,7 @@ mod git_cache;
 mod git_process;
 pub(crate) mod held;
 mod make;
+mod nearest;
 mod paths;
 mod place;
 pub(crate) mod prepare;
