@@ -70,6 +70,9 @@ pub(crate) const TERMINATED_LINGER_MAX: Duration = Duration::from_secs(3);
 pub(crate) const SAID_LINES_MAX: usize = 64;
 /// Number of runs that are searched for a prefix of a run id.
 pub(crate) const RUNS_RESOLVED_MAX: u32 = 1_000;
+
+/// Maximum length of the name of a site, as for a Kubernetes label.
+pub(crate) const SITE_CHARS_MAX: usize = 63;
 /// Number of retries of a read-only command when the process that answers it exits.
 pub(crate) const READ_TRIES_MAX: u32 = 5;
 /// Longest pause before such a retry.

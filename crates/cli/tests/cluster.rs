@@ -29,6 +29,8 @@ mod removed;
 mod rig;
 #[path = "cluster/service.rs"]
 mod service;
+#[path = "cluster/sites.rs"]
+mod sites;
 #[path = "cluster/slow_readers.rs"]
 mod slow_readers;
 mod support;

@@ -42,6 +42,10 @@ pub struct Config {
     /// Decides which callers may call which methods. Without a guard, every caller that can connect may call
     /// everything.
     pub guard: Option<Arc<Guard>>,
+    /// Region or data centre of this node.
+    pub site: Option<String>,
+    /// Site in which the leader should be.
+    pub leader_site: Option<String>,
     /// Host names under which the web page is served, besides those of the members.
     pub allowed_hosts: Vec<String>,
     /// Certificate and key with which the node identifies itself.
@@ -79,6 +83,8 @@ impl Config {
             clock: Arc::new(SystemClock::new()),
             channels: None,
             guard: None,
+            site: None,
+            leader_site: None,
             allowed_hosts: Vec::new(),
             tls: None,
             audit: None,

@@ -73,6 +73,7 @@ pub async fn start(
     let main_loop = tokio::spawn(main_loop.run(sources));
     tokio::spawn(maintain(Arc::clone(&shared)));
     tokio::spawn(schedule::follow(Arc::clone(&shared)));
+    tokio::spawn(crate::sites::keep_preference(Arc::clone(&shared)));
     tokio::spawn(compare(Arc::clone(&shared)));
     if shared.config.tls.is_some() {
         tokio::spawn(certificate::watch(Arc::clone(&shared)));

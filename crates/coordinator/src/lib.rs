@@ -38,6 +38,7 @@ mod pages;
 pub mod query;
 mod roster;
 mod shared;
+mod sites;
 mod watch;
 mod web;
 

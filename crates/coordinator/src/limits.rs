@@ -101,6 +101,21 @@ pub const WATCHES_MAX: usize = 1_024;
 pub const ADD_STREAMS_MAX: usize = 256;
 /// Maximum number of chunks of one such stream that wait for the log. No more are read meanwhile.
 pub const ADDS_IN_FLIGHT_MAX: usize = 16;
+
+/// Interval at which a leader outside the preferred site checks the other voters.
+pub(crate) const SITE_CHECK_MS: u64 = 1_000;
+
+/// Number of checks in a row that a node must pass before leadership returns to it.
+pub(crate) const SITE_CHECKS_MIN: u32 = 10;
+
+/// Limit of that number, which doubles with each hand-over.
+pub(crate) const SITE_CHECKS_MAX: u32 = 640;
+
+/// Time without a hand-over after which that number is back at its minimum.
+pub(crate) const SITE_CALM_MS: u64 = 3_600_000;
+
+/// Maximum number of blobs that one request gets from other nodes at the same time.
+pub(crate) const BLOB_PULLS_MAX: usize = 16;
 /// Maximum number of messages on their way to one watcher, each of about [`PAGE_BYTES_MAX`] at most.
 pub const WATCH_MESSAGES_MAX: usize = 4;
 /// Maximum number of rows in one message to a watcher.

@@ -33,6 +33,9 @@ pub struct NodeJson<'a> {
     id: &'a str,
     url: String,
     incarnation: &'a str,
+    /// Its `--site`; absent if it has none or does not answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    site: Option<&'a str>,
     role: &'a str,
     reachable: bool,
     term: Option<u64>,
@@ -56,6 +59,7 @@ impl<'a> NodeJson<'a> {
             id: &seen.row.name,
             url: format!("{scheme}://{}", seen.row.address),
             incarnation: &seen.row.incarnation,
+            site: said.and_then(site),
             role: seen.role(leader),
             reachable: said.is_some(),
             term: said.map(|said| said.term),
@@ -76,6 +80,7 @@ impl<'a> NodeJson<'a> {
             id: &said.node,
             url: String::new(),
             incarnation: "",
+            site: site(said),
             role: "waiting",
             reachable: true,
             term: Some(said.term),
@@ -89,4 +94,8 @@ impl<'a> NodeJson<'a> {
             problem: Some(said.waiting.clone()),
         }
     }
+}
+
+fn site(said: &NodesReply) -> Option<&str> {
+    Some(said.site.as_str()).filter(|site| !site.is_empty())
 }

@@ -62,6 +62,13 @@ pub(crate) struct CoordinatorArgs {
     #[arg(long, value_name = "FILE", env = "MUSTER_TOKENS", hide_env_values = true,
           value_parser = value::path())]
     pub(crate) tokens: Option<PathBuf>,
+    /// Name of the region or data centre of this coordinator
+    #[arg(long, value_name = "NAME", env = "MUSTER_SITE", hide_env_values = true, value_parser = super::value::site)]
+    pub(crate) site: Option<String>,
+    /// Site to which leadership returns whenever a coordinator there is healthy; set the same on all
+    #[arg(long, value_name = "NAME", env = "MUSTER_LEADER_SITE", hide_env_values = true,
+          value_parser = super::value::site)]
+    pub(crate) leader_site: Option<String>,
     /// Further host names for the web pages and the HTTP API, such as that of a load balancer
     #[arg(long, value_name = "NAME,NAME", env = "MUSTER_ALLOW_HOST", hide_env_values = true)]
     pub(crate) allow_host: Vec<String>,

@@ -8,7 +8,7 @@ use bytesize::ByteSize;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use muster_input::{duration, setting, size};
 
-use crate::limits::MEMORY_LIMIT_MIN;
+use crate::limits::{MEMORY_LIMIT_MIN, SITE_CHARS_MAX};
 use crate::report::duration::millis;
 
 /// Returns a parser for the path of a file or directory; `~/` is the home directory.
@@ -32,6 +32,16 @@ pub(crate) fn milliseconds(text: &str) -> Result<u64, String> {
         Ok(ms) => Ok(ms),
         Err(_) => duration::parse(text).map(millis),
     }
+}
+
+/// Parses the name of a site. Case does not matter.
+pub(crate) fn site(text: &str) -> Result<String, String> {
+    let name = text.trim().to_ascii_lowercase();
+    let is_plain = name.chars().all(|char| char.is_ascii_alphanumeric() || "-_.".contains(char));
+    if !is_plain || !(1..=SITE_CHARS_MAX).contains(&name.len()) {
+        return Err(format!("use one name of up to {SITE_CHARS_MAX} characters: a to z, digits, '-', '_' or '.'"));
+    }
+    Ok(name)
 }
 
 /// Parses the address that a coordinator listens on. The host is required, because some tools read `:8080` as this

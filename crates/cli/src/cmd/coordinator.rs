@@ -102,6 +102,7 @@ async fn serve(
     let access = access.map_err(|error| Failure::cluster(error.to_string()))?;
     config.channels = Some(Arc::new(ToNodes(access)));
     config.guard = guard;
+    (config.site, config.leader_site) = (args.site.clone(), args.leader_site.clone());
     config.allowed_hosts = args.allow_host.iter().chain(&args.advertise).cloned().collect();
     config.tls.clone_from(&tls);
     let audit = Audit::open(&args.node_id, &place.data.audit());

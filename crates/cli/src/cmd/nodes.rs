@@ -103,10 +103,12 @@ async fn checksum_of(endpoints: &Endpoints, address: &str) -> Result<ChecksumRep
     endpoints.connect_to(address).await?.checksum().await
 }
 
-fn table(seen: &[MemberView], best: &NodesReply) -> Table<7> {
+fn table(seen: &[MemberView], best: &NodesReply) -> Table<8> {
+    let has_sites = seen.iter().flat_map(|one| &one.said).any(|said| !said.site.is_empty());
     let mut table = Table::new([
         ("NODE", Align::Left),
         ("ADDRESS", Align::Left),
+        (if has_sites { "SITE" } else { "" }, Align::Left),
         ("ROLE", Align::Left),
         ("TERM", Align::Right),
         ("APPLIED", Align::Right),
@@ -128,6 +130,7 @@ fn table(seen: &[MemberView], best: &NodesReply) -> Table<7> {
         table.push([
             sanitise::line(&one.row.name).into_owned(),
             sanitise::line(&one.row.address).into_owned(),
+            said.map(|said| sanitise::line(&said.site).into_owned()).unwrap_or_default(),
             one.role(&best.leader).to_owned(),
             number(said.map(|said| said.term)),
             number(said.map(|said| said.applied_index)),
@@ -136,7 +139,7 @@ fn table(seen: &[MemberView], best: &NodesReply) -> Table<7> {
         ]);
     }
     for node in removed(seen) {
-        let row = [&node.name, &node.address, "removed", "-", "-", "-", "no longer a member"];
+        let row = [&node.name, &node.address, "", "removed", "-", "-", "-", "no longer a member"];
         table.push(row.map(|text| sanitise::line(text).into_owned()));
     }
     table

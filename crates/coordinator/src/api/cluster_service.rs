@@ -116,6 +116,8 @@ pub(crate) fn nodes(shared: &Shared) -> NodesReply {
         snapshot_index: status.snapshot_index,
         fsync_p99_us: muster_raft::fsync_p99().map(|time| time.as_micros() as u64),
         nodes: shared.consensus.members().into_iter().map(|member| row(member, leads)).collect(),
+        site: shared.config.site.clone().unwrap_or_default(),
+        wants_to_lead: crate::sites::wants_to_lead(shared),
         waiting: status.waiting,
         incarnation: format!("{:016x}", status.incarnation),
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use futures::TryStreamExt;
 use futures::future::join_all;
 use muster_proto::blob::BlobDigest;
 use muster_proto::v1::{BlobChunk, CollectBlobs, CollectedRow, GetBlob, MissingBlobs};
@@ -19,7 +20,7 @@ use super::store::BlobStore;
 use super::stream::{Claim, outgoing, receive};
 use crate::archive::ArchiveSource;
 use crate::consensus::Consensus;
-use crate::limits::{BLOB_ASK_MS_MAX, BLOB_COPY_MS_MAX};
+use crate::limits::{BLOB_ASK_MS_MAX, BLOB_COPY_MS_MAX, BLOB_PULLS_MAX};
 use crate::net::channels::{ChannelPool, Channels};
 use crate::stubs::blobs_client::BlobsClient;
 
@@ -171,10 +172,9 @@ impl Blobs {
 
     /// Obtains each missing blob as [`Blobs::obtain`] does. Blobs that this node has are not read.
     pub(crate) async fn obtain_absent(self: &Arc<Self>, digests: Vec<BlobDigest>) -> Result<(), Status> {
-        for digest in self.missing_here(digests).await? {
-            self.obtain(digest).await?;
-        }
-        Ok(())
+        // One after another, each blob would cost a round trip to another site.
+        let missing = futures::stream::iter(self.missing_here(digests).await?.into_iter().map(Ok));
+        missing.try_for_each_concurrent(BLOB_PULLS_MAX, |digest| self.obtain(digest)).await
     }
 
     /// Returns true if there is no other node to ask.

@@ -33,6 +33,8 @@ pub(crate) struct Settings {
     pub(crate) advertise: Option<String>,
     pub(crate) enable_redundancy: bool,
     pub(crate) peers: Vec<String>,
+    pub(crate) site: Option<String>,
+    pub(crate) leader_site: Option<String>,
     pub(crate) allow_host: Vec<String>,
     pub(crate) tokens: Option<PathBuf>,
     pub(crate) backup_store: Option<Location>,
@@ -57,6 +59,8 @@ struct NodeFile {
     advertise: Option<String>,
     enable_redundancy: Option<bool>,
     peers: Vec<String>,
+    site: Option<String>,
+    leader_site: Option<String>,
     allow_host: Vec<String>,
     tokens: Option<PathBuf>,
     backup_store: Option<Location>,
@@ -74,7 +78,7 @@ struct NodeFile {
     tls_key: Option<PathBuf>,
 }
 
-const KEYS: [&str; 20] = [
+const KEYS: [&str; 22] = [
     "advertise",
     "allow-host",
     "backup-store",
@@ -84,12 +88,14 @@ const KEYS: [&str; 20] = [
     "enable-redundancy",
     "heartbeat-interval",
     "insecure",
+    "leader-site",
     "listen",
     "log-format",
     "log-level",
     "memory-limit",
     "node-id",
     "peers",
+    "site",
     "tls-ca",
     "tls-cert",
     "tls-key",
@@ -115,6 +121,10 @@ impl NodeFile {
             let text = file.setting(key)?.map(|text| value::milliseconds(&text));
             text.transpose().map_err(|_| file.wrong(key, "is not a number of milliseconds"))
         };
+        let site = |key: &str| {
+            let name = file.setting(key)?.map(|text| value::site(&text));
+            name.transpose().map_err(|why| file.wrong(key, &format!("is invalid: {why}")))
+        };
         let dir = file.path().parent().unwrap_or_else(|| Path::new(""));
         let store = file.setting("backup-store")?.map(|text| Location::parse(&text, dir));
         let listen = file.setting("listen")?.map(|text| value::listen(&text));
@@ -127,6 +137,8 @@ impl NodeFile {
             advertise: file.setting("advertise")?,
             enable_redundancy: file.boolean("enable-redundancy")?,
             peers: file.texts("peers")?.unwrap_or_default(),
+            site: site("site")?,
+            leader_site: site("leader-site")?,
             allow_host: file.texts("allow-host")?.unwrap_or_default(),
             tokens: file.file("tokens")?,
             backup_store: store.transpose().map_err(|why| file.wrong("backup-store", &format!("is invalid: {why}")))?,
@@ -170,6 +182,8 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         advertise: args.advertise.clone().or(file.advertise),
         enable_redundancy: args.enable_redundancy.or(file.enable_redundancy).unwrap_or(false),
         peers: addresses(if args.peers.is_empty() { &file.peers } else { &args.peers }),
+        site: args.site.clone().or(file.site),
+        leader_site: args.leader_site.clone().or(file.leader_site),
         allow_host: addresses(if args.allow_host.is_empty() { &file.allow_host } else { &args.allow_host }),
         tokens: args.tokens.clone().or(file.tokens),
         backup_store: args.backup_store.clone().or(file.backup_store),
@@ -202,6 +216,9 @@ fn check(settings: &Settings) -> Result<(), Failure> {
     }
     if !settings.enable_redundancy && !settings.peers.is_empty() {
         return Err(Failure::usage("--peers needs --enable-redundancy: a single coordinator has no peers"));
+    }
+    if settings.leader_site.is_some() && settings.site.is_none() {
+        return Err(Failure::usage("--leader-site needs --site NAME, the site of this coordinator"));
     }
     let Timing { heartbeat_ms, election_ms_min, election_ms_max } = settings.timing;
     let timeouts = (ELECTION_TIMEOUT_MS_MIN, ELECTION_TIMEOUT_MS_MAX);
