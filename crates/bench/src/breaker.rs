@@ -109,10 +109,10 @@ impl BreakerBench {
         let nodes = Nodes::start(dir, 3).await?;
         let mut workers = Vec::new();
         for number in 1..=HEALTHY {
-            workers.push(Worker::start(dir, &nodes, &format!("w{number}"), 1, 0)?);
+            workers.push(Worker::start(dir, nodes.addresses(), &format!("w{number}"), 1, 0)?);
         }
         if sick {
-            workers.push(Worker::start(dir, &nodes, "sick", 1, SICK_NICENESS)?);
+            workers.push(Worker::start(dir, nodes.addresses(), "sick", 1, SICK_NICENESS)?);
         }
         let client = Client::connect_tcp(&nodes.addresses()[nodes.leader().await?], &Access::default()).await?;
         Worker::known(&client, workers.len()).await?;

@@ -43,7 +43,7 @@ impl DispatchBench {
         let dir = tempfile::tempdir()?;
         let nodes = Nodes::start(dir.path(), 3).await?;
         let slots = Environment::observe(dir.path())?.cores();
-        let worker = Worker::start(dir.path(), &nodes, "bench", slots, 0)?;
+        let worker = Worker::start(dir.path(), nodes.addresses(), "bench", slots, 0)?;
         let client = Client::connect_tcp(&nodes.addresses()[nodes.leader().await?], &Access::default()).await?;
         Worker::known(&client, 1).await?;
         let mut figures = self.latency(dir.path(), &client).await?;

@@ -41,7 +41,7 @@ impl DistanceBench {
     async fn at(&self, dir: &std::path::Path, round_trip: u32) -> anyhow::Result<Vec<Figure>> {
         let far = Duration::from_millis(u64::from(round_trip));
         let length = Duration::from_secs(self.seconds);
-        let mut nodes = Nodes::start_apart(&dir.join(round_trip.to_string()), 3, far / 2).await?;
+        let mut nodes = Nodes::start_apart(&dir.join(round_trip.to_string()), 3, &[], far / 2).await?;
         let first = nodes.term().await?;
         tokio::time::sleep(length).await;
         let idle = nodes.term().await?;

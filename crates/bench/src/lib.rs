@@ -16,6 +16,7 @@ mod load;
 mod nodes;
 mod overload;
 mod plot;
+mod recovery;
 mod redundancy;
 mod relay;
 mod report;
@@ -23,6 +24,8 @@ mod requests;
 mod run;
 mod scale;
 mod schedule;
+mod sites;
+mod sizes;
 mod steady;
 mod stream;
 mod wire;
@@ -72,6 +75,17 @@ enum Bench {
     /// Coordinators with slow networks between them: elections without a fault, and cost of a lost leader
     #[command(after_help = "Example:\n  muster bench distance\n  muster bench distance --round-trips 20 --seconds 600")]
     Distance(distance::DistanceBench),
+    /// Clusters of 1, 3, 5 and 7 coordinators: latency, throughput with up to 10,000 clients, CPU and memory
+    #[command(
+        after_help = "Example:\n  muster bench sizes\n  muster bench sizes --nodes 3 --clients 100 --tasks 100000"
+    )]
+    Sizes(sizes::SizesBench),
+    /// Pause of writes for each kind of failure, and time until a crashed or emptied coordinator has caught up
+    #[command(after_help = "Example:\n  muster bench recovery\n  muster bench recovery --nodes 3 --tasks 100000")]
+    Recovery(recovery::RecoveryBench),
+    /// Three sites: gain from a preferred site for the leader, and from fetching files nearby
+    #[command(after_help = "Example:\n  muster bench sites\n  muster bench sites --round-trips 70")]
+    Sites(sites::SitesBench),
     /// The scheduler alone, with a thousand workers and up to a million pending tasks
     #[command(after_help = "Example:\n  muster bench schedule\n  muster bench schedule --tasks 10000 --trials 1")]
     Schedule(schedule::ScheduleBench),
@@ -92,6 +106,9 @@ pub async fn measure(args: &BenchArgs) -> anyhow::Result<Report> {
         Bench::Overload(bench) => bench.measure().await,
         Bench::Steady(bench) => bench.measure().await,
         Bench::Distance(bench) => bench.measure().await,
+        Bench::Sizes(bench) => bench.measure().await,
+        Bench::Recovery(bench) => bench.measure().await,
+        Bench::Sites(bench) => bench.measure().await,
         Bench::Schedule(bench) => bench.measure(),
     }
 }

@@ -16,6 +16,9 @@ use crate::wire::Wire;
 
 /// Number of concurrent requests that share a connection.
 const REQUESTS_A_CONNECTION: usize = 16;
+/// Number of clients for each one that writes, in a mixed load.
+const CLIENTS_A_WRITER: usize = 20;
+
 /// Maximum number of threads that generate load. Each thread needs at least one connection.
 const THREADS_MAX: usize = 2;
 /// Number of tasks in a run before a client cancels it and opens another run.
@@ -147,26 +150,49 @@ where
     Ok(whole)
 }
 
+/// Runs a load of `clients` concurrent requesters. One in twenty adds tasks to a run of its own; the others read a run.
+pub(crate) async fn run_mixed(address: &str, clients: usize, pace: Pace) -> anyhow::Result<Outcome> {
+    let (address, shared) = (address.to_owned(), "bench-mixed");
+    open(&Client::connect_tcp(&address, &Access::default()).await?, shared).await?;
+    let part = async move |address: String, count| {
+        let mut all = callers(&address, What::Pass { tasks: 1 }, count).await?;
+        for reader in &mut all[count.div_ceil(CLIENTS_A_WRITER)..] {
+            (reader.what, reader.run_id) = (What::Read, shared.to_owned());
+            reader.method = reader.wire.method(reader.what.path())?;
+        }
+        drive(all, pace).await
+    };
+    on_threads(clients, move |count| {
+        let address = address.clone();
+        async move { part(address, count).await }
+    })
+    .await
+}
+
 async fn part(address: String, what: What, in_flight: usize, pace: Pace) -> anyhow::Result<Outcome> {
+    let callers = callers(&address, what, in_flight).await?;
+    if let What::Stream { tasks, window } = what {
+        let streams = callers.into_iter().take(in_flight.div_ceil(window));
+        return drive(streams.map(|caller| Streamer::new(caller.client, caller.name, tasks, window)).collect(), pace)
+            .await;
+    }
+    drive(callers, pace).await
+}
+
+async fn callers(address: &str, what: What, in_flight: usize) -> anyhow::Result<Vec<Caller>> {
     let (mut clients, mut wires) = (Vec::new(), Vec::new());
     for _ in 0..connections(in_flight) {
-        clients.push(Client::connect_tcp(&address, &Access::default()).await.context("the load cannot connect")?);
-        wires.push(Wire::connect(&address).await?);
+        clients.push(Client::connect_tcp(address, &Access::default()).await.context("the load cannot connect")?);
+        wires.push(Wire::connect(address).await?);
     }
     let name = format!("bench-{:08x}", rand::random::<u32>());
-    if let What::Stream { tasks, window } = what {
-        let streams = (0..in_flight.div_ceil(window)).map(|number| {
-            Streamer::new(clients[number % clients.len()].clone(), format!("{name}-{number}"), tasks, window)
-        });
-        return drive(streams.collect(), pace).await;
-    }
     let method = wires[0].method(what.path())?;
     let requesters = (0..in_flight).map(|number| {
         let (client, wire) = (clients[number % clients.len()].clone(), wires[number % wires.len()].clone());
         let (name, method) = (format!("{name}-{number}"), method.clone());
         Caller { client, wire, method, what, name, run: 0, run_id: String::new(), seq: 0, added: 0 }
     });
-    drive(requesters.collect(), pace).await
+    Ok(requesters.collect())
 }
 
 /// Lets each requester send requests as often as its pace allows.

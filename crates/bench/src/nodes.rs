@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use muster_client::{Access, Client};
-use muster_proto::v1::NodesReply;
+use muster_proto::v1::cluster_change::Kind;
+use muster_proto::v1::{ClusterChange, NodesReply};
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::relay::Relay;
 
@@ -32,15 +34,11 @@ impl Nodes {
 
     /// Same as [`Nodes::start`], with extra arguments for each coordinator.
     pub(crate) async fn start_with(dir: &Path, count: usize, more: &[&str]) -> anyhow::Result<Self> {
-        Self::start_all(dir, count, more, Duration::ZERO).await
+        Self::start_apart(dir, count, more, Duration::ZERO).await
     }
 
-    /// Same as [`Nodes::start`], but delays all traffic between nodes by `delay` in each direction.
-    pub(crate) async fn start_apart(dir: &Path, count: usize, delay: Duration) -> anyhow::Result<Self> {
-        Self::start_all(dir, count, &[], delay).await
-    }
-
-    async fn start_all(dir: &Path, count: usize, more: &[&str], delay: Duration) -> anyhow::Result<Self> {
+    /// Same as [`Nodes::start_with`], but delays all traffic between nodes by `delay` in each direction.
+    pub(crate) async fn start_apart(dir: &Path, count: usize, more: &[&str], delay: Duration) -> anyhow::Result<Self> {
         // All listeners stay open until every free port is known, so that no port is found twice.
         let listeners: Vec<TcpListener> =
             (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>().context("no free port")?;
@@ -77,7 +75,7 @@ impl Nodes {
         if self.addresses.len() > 1 {
             let reached = |at: usize| self.relays.get(at).map_or(&self.addresses[at], |relay| &relay.address).as_str();
             let others: Vec<&str> = (0..self.addresses.len()).filter(|other| *other != node).map(reached).collect();
-            command.args(["--advertise", reached(node)]);
+            command.args(["--advertise", reached(node), "--site", &format!("site-{}", node + 1)]);
             command.args(["--enable-redundancy", "--peers", &others.join(",")]);
         }
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
@@ -91,6 +89,34 @@ impl Nodes {
             child.kill().context("cannot kill a coordinator")?;
             child.wait().context("cannot wait for a coordinator")?;
         }
+        Ok(())
+    }
+
+    /// Stops a node without closing its connections, as a machine does that hangs or loses power.
+    pub(crate) fn freeze(&self, node: usize) -> anyhow::Result<()> {
+        let child = self.running[node].as_ref().context("the node does not run")?;
+        Ok(kill_process(Pid::from_child(child), Signal::STOP)?)
+    }
+
+    /// Kills a node and deletes its data.
+    pub(crate) fn wipe(&mut self, node: usize) -> anyhow::Result<()> {
+        self.kill(node)?;
+        Ok(std::fs::remove_dir_all(self.dir.join(format!("node-{}", node + 1)))?)
+    }
+
+    /// Connects to a node, as soon as it listens.
+    pub(crate) async fn client(&self, node: usize) -> anyhow::Result<Client> {
+        let until = Instant::now() + READY_MAX;
+        while let Err(error) = self.ask(node).await {
+            ensure!(Instant::now() < until, "node-{} does not answer: {error}", node + 1);
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        Ok(Client::connect_tcp(&self.addresses[node], &Access::default()).await?)
+    }
+
+    /// Asks the leader for a change of the cluster.
+    pub(crate) async fn change(&self, leader: usize, kind: Kind) -> anyhow::Result<()> {
+        self.client(leader).await?.change_cluster(ClusterChange { kind: Some(kind) }).await?;
         Ok(())
     }
 

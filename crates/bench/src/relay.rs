@@ -1,6 +1,8 @@
 //! Simulates a slow network to a coordinator: a port that forwards all traffic with a delay.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -18,6 +20,7 @@ const ON_THE_WAY: usize = 1_024;
 /// A port that forwards connections with a delay. Dropping this value ends it.
 pub(crate) struct Relay {
     pub(crate) address: String,
+    bytes: Arc<AtomicUsize>,
     task: AbortHandle,
 }
 
@@ -26,12 +29,19 @@ impl Relay {
     pub(crate) async fn start(to: String, delay: Duration) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
+        let bytes = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&bytes);
         let task = tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
-                tokio::spawn(pass(near, to.clone(), delay));
+                tokio::spawn(pass(near, to.clone(), delay, Arc::clone(&counted)));
             }
         });
-        Ok(Self { address, task: task.abort_handle() })
+        Ok(Self { address, bytes, task: task.abort_handle() })
+    }
+
+    /// Returns the number of bytes that have passed, in both directions.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
     }
 }
 
@@ -41,18 +51,24 @@ impl Drop for Relay {
     }
 }
 
-async fn pass(near: TcpStream, to: String, delay: Duration) -> io::Result<()> {
+async fn pass(near: TcpStream, to: String, delay: Duration, counted: Arc<AtomicUsize>) -> io::Result<()> {
     // Simulates the time that a connection over the slow network takes to open.
     tokio::time::sleep(2 * delay).await;
     let far = TcpStream::connect(to).await?;
     near.set_nodelay(true)?;
     far.set_nodelay(true)?;
     let ((near_reads, near_writes), (far_reads, far_writes)) = (near.into_split(), far.into_split());
-    tokio::try_join!(later(near_reads, far_writes, delay), later(far_reads, near_writes, delay)).map(drop)
+    tokio::try_join!(later(near_reads, far_writes, delay, &counted), later(far_reads, near_writes, delay, &counted))
+        .map(drop)
 }
 
 /// Forwards all data in order, each part after `delay`.
-async fn later(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duration) -> io::Result<()> {
+async fn later(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    delay: Duration,
+    counted: &AtomicUsize,
+) -> io::Result<()> {
     let (sent, mut on_the_way) = mpsc::channel::<(Instant, Vec<u8>)>(ON_THE_WAY);
     let leaving = async move {
         let mut bytes = vec![0; READ_BYTES];
@@ -66,6 +82,7 @@ async fn later(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duration)
     let arriving = async move {
         while let Some((due, bytes)) = on_the_way.recv().await {
             tokio::time::sleep_until(due).await;
+            counted.fetch_add(bytes.len(), Ordering::Relaxed);
             to.write_all(&bytes).await?;
         }
         to.shutdown().await

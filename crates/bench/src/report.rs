@@ -51,6 +51,16 @@ impl Figure {
         Self { name: name.into(), value: median(&trials), unit, limit, least: None, trials }
     }
 
+    /// Makes a figure of one trial, without a limit.
+    pub(crate) fn once(name: impl Into<String>, unit: &'static str, value: f64) -> Self {
+        Self::of(name, unit, vec![value], None)
+    }
+
+    /// Puts a heading in front of the name.
+    pub(crate) fn under(self, heading: &str) -> Self {
+        Self { name: format!("{heading}: {}", self.name), ..self }
+    }
+
     /// Makes a figure for which higher values are better.
     pub(crate) fn rate(name: impl Into<String>, unit: &'static str, trials: Vec<f64>, least: Option<f64>) -> Self {
         Self { least, ..Self::of(name, unit, trials, None) }
@@ -66,7 +76,7 @@ impl Figure {
         self.limit.is_none_or(|limit| self.value <= limit) && self.least.is_none_or(|least| self.value >= least)
     }
 
-    fn line(&self) -> String {
+    fn line(&self, width: usize) -> String {
         let range = |pick: fn(f64, f64) -> f64| self.trials.iter().copied().reduce(pick).unwrap_or(f64::NAN);
         let (least, most) = (range(f64::min), range(f64::max));
         let kept = if self.kept() { "kept" } else { "NOT KEPT" };
@@ -76,7 +86,7 @@ impl Figure {
             (None, None) => String::new(),
         };
         let name = &self.name;
-        let line = format!("{name:<52} {:>10.2} {:<8} ({least:.2} to {most:.2})  {limit}", self.value, self.unit);
+        let line = format!("{name:<width$} {:>10.2} {:<8} ({least:.2} to {most:.2})  {limit}", self.value, self.unit);
         line.trim_end().to_owned()
     }
 }
@@ -103,8 +113,9 @@ impl Report {
             return Ok(());
         }
         writeln!(out, "{}", self.environment.line())?;
+        let width = self.figures.iter().map(|figure| figure.name.len()).max().unwrap_or(0);
         for figure in &self.figures {
-            writeln!(out, "{}", figure.line())?;
+            writeln!(out, "{}", figure.line(width))?;
         }
         Ok(())
     }
@@ -118,8 +129,8 @@ mod tests {
     fn figure_above_limit_is_not_kept() {
         let figure = Figure::of("x", "ms", vec![3.0, 1.0, 2.0], Some(1.5));
         assert_eq!(figure.value, 2.0);
-        assert!(figure.line().contains("limit 1.50: NOT KEPT"));
-        assert!(Figure::of("x", "ms", vec![1.0], Some(1.5)).line().contains("kept"));
+        assert!(figure.line(0).contains("limit 1.50: NOT KEPT"));
+        assert!(Figure::of("x", "ms", vec![1.0], Some(1.5)).line(0).contains("kept"));
     }
 
     #[test]

@@ -10,6 +10,12 @@ pub(crate) const TASK_BYTES: usize = 200;
 /// Number of tasks in a run before a client opens another run.
 pub(crate) const RUN_TASKS: u32 = 50_000;
 
+/// Number of tasks in one request while a cluster is filled.
+const FILL_TASKS: u32 = 500;
+
+/// Number of runs that hold these tasks.
+const FILL_RUNS: u32 = 8;
+
 /// Client that repeats a request.
 pub(crate) trait Requester: Send + 'static {
     /// Sends one request. Returns false if it was refused.
@@ -40,6 +46,19 @@ pub(crate) async fn try_open(client: &Client, run_id: &str) -> Result<(), Client
         options: Some(RunOptions::default()),
     };
     client.open(open).await.map(drop)
+}
+
+/// Adds `tasks` tasks, rounded up to whole requests. They go to the runs `NAME-0` and following at once.
+pub(crate) async fn fill(client: &Client, name: &str, tasks: u32) -> anyhow::Result<()> {
+    let runs = (0..FILL_RUNS).map(|run| async move {
+        let run_id = format!("{name}-{run}");
+        open(client, &run_id).await?;
+        for seq in 0..(tasks.div_ceil(FILL_TASKS) + run) / FILL_RUNS {
+            client.add(chunk(&run_id, seq, FILL_TASKS)).await?;
+        }
+        anyhow::Ok(())
+    });
+    futures::future::try_join_all(runs).await.map(drop)
 }
 
 /// Creates a request that adds `tasks` tasks, with the sequence number `seq`.

@@ -4,7 +4,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use futures::StreamExt;
 use hdrhistogram::Histogram;
 use muster_client::{Access, Client};
 use muster_proto::v1::cluster_change::Kind;
@@ -17,10 +16,6 @@ use crate::nodes::Nodes;
 use crate::report::{Figure, Report};
 use crate::requests;
 
-/// Number of tasks in one request while the cluster is filled.
-const CHUNK_TASKS: u32 = 500;
-/// Number of runs that hold the tasks.
-const RUNS: u32 = 8;
 /// Interval between two writes.
 const WRITE_EVERY: Duration = Duration::from_millis(2);
 /// Number of runs that receive the writes in turns.
@@ -52,7 +47,7 @@ impl ScaleBench {
         let client = Client::connect_tcp(&nodes.addresses()[leader], &Access::default()).await?;
         let empty = nodes.memory_mib(leader)?;
         let begun = Instant::now();
-        fill(&client, self.tasks).await?;
+        requests::fill(&client, "scale", self.tasks).await?;
         let filled = f64::from(self.tasks) / begun.elapsed().as_secs_f64();
         let mut figures = vec![Figure::rate("filled", "tasks/s", vec![filled], None)];
         let bytes = (nodes.memory_mib(leader)? - empty) * 1024.0 * 1024.0 / f64::from(self.tasks);
@@ -118,21 +113,6 @@ impl ScaleBench {
         }
         Ok(Figure::of("start of a killed node to its first linearizable read", "s", seconds, Some(3.0)))
     }
-}
-
-/// Adds `tasks` tasks, to several runs at once.
-async fn fill(client: &Client, tasks: u32) -> anyhow::Result<()> {
-    let each = tasks / RUNS / CHUNK_TASKS;
-    let runs = futures::stream::iter(0..RUNS).map(|run| async move {
-        let run_id = format!("scale-{run}");
-        requests::open(client, &run_id).await?;
-        for seq in 0..each {
-            client.add(requests::chunk(&run_id, seq, CHUNK_TASKS)).await?;
-        }
-        anyhow::Ok(())
-    });
-    let done: Vec<anyhow::Result<()>> = runs.buffer_unordered(RUNS as usize).collect().await;
-    done.into_iter().collect()
 }
 
 /// Writes to separate runs, in turns.

@@ -8,8 +8,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use muster_client::Client;
 
-use crate::nodes::Nodes;
-
 /// Maximum time until the cluster knows the workers.
 const READY_MAX: Duration = Duration::from_secs(60);
 
@@ -18,7 +16,13 @@ pub(crate) struct Worker(Child);
 
 impl Worker {
     /// Starts a worker. `niceness` is added to the niceness of this process.
-    pub(crate) fn start(dir: &Path, nodes: &Nodes, name: &str, slots: usize, niceness: u32) -> anyhow::Result<Self> {
+    pub(crate) fn start(
+        dir: &Path,
+        addresses: &[String],
+        name: &str,
+        slots: usize,
+        niceness: u32,
+    ) -> anyhow::Result<Self> {
         let log = File::create(dir.join(format!("{name}.log")))?;
         let program = std::env::current_exe().context("where is this program?")?;
         let mut command = match niceness {
@@ -29,7 +33,7 @@ impl Worker {
                 nice
             }
         };
-        command.args(["worker", "--coordinator", &nodes.addresses().join(","), "--name", name]);
+        command.args(["worker", "--coordinator", &addresses.join(","), "--name", name]);
         command.arg("--slots").arg(slots.to_string()).arg("--data-dir").arg(dir.join(format!("data-{name}")));
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         Ok(Self(command.spawn().context("cannot start a worker")?))
