@@ -116,14 +116,19 @@ fn unfinished_restore_never_starts() {
 #[test]
 fn lost_archive_is_reported_online_and_offline() {
     let sandbox = Sandbox::new();
-    let nodes = Nodes::start(&sandbox, 1);
+    let nodes = crate::schedule::with_store(&sandbox, 1);
     with_archive(&sandbox, &nodes);
+    let schedule = nodes.line("backup schedule --every 1h --keep 1");
+    sandbox.run(&schedule).exits(0);
     for dir in fs::read_dir(sandbox.path("data-n0/blobs")).expect("it exists").flatten() {
         for blob in fs::read_dir(dir.path()).expect("a directory").flatten() {
             fs::write(blob.path(), "rotten").expect("writable");
         }
     }
-    sandbox.run(&nodes.line("backup create store")).exits(3).says("lost before the backup: 1");
+    sandbox.run(&nodes.line("backup create store --keep 1")).exits(3).says("lost before the backup: 1");
+    sandbox.run(&schedule).exits(1).says("it lacks 1 of its files");
+    sandbox.run(&nodes.line("monitor --once")).exits(1).says("it lacks 1 of its files");
+    assert_eq!(sandbox.json("backup list store --output json").len(), 4, "the complete backups stay");
     sandbox.run(&nodes.line("status")).exits(0).says("lost before the backup: 1");
     sandbox.run("backup create cold --data-dir data-n0").exits(2).says("is in use");
     drop(nodes);

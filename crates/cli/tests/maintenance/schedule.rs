@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::support::nodes::Nodes;
 use crate::support::{Sandbox, until};
 
-fn with_store(sandbox: &Sandbox, count: usize) -> Nodes {
+pub(crate) fn with_store(sandbox: &Sandbox, count: usize) -> Nodes {
     Nodes::start_with(sandbox, count, |mut command| {
         command.args(["--backup-store", "store"]);
         command

@@ -45,7 +45,10 @@ fn store(shared: &Shared, location: &Location, source: Source, keep: u32) -> io:
     let (store, name) = (Store::open(location)?, Name::new(&source.header, Origin::Scheduled));
     let fill = |out: &mut dyn Write| source.write(&mut Guarded { out, shared, reserve_bytes });
     let (backup, _) = save(&store, &name, Scratch { dir: &dir, reserve_bytes }, fill)?;
-    let failure = prune(&store, &name, keep).err().map(|error| format!("old backups are not removed: {error}"));
+    let failure = match backup.missing_files {
+        0 => prune(&store, &name, keep).err().map(|error| format!("old backups are not removed: {error}")),
+        lost => Some(format!("it lacks {lost} of its files; old backups may have them, and are not removed")),
+    };
     Ok(TakeBackupReply { backup: Some(backup), failure: failure.unwrap_or_default() })
 }
 

@@ -107,6 +107,10 @@ fn keep(
     let saved = save(store, &name, Scratch { dir: &dir, reserve_bytes: 0 }, fill);
     let (record, contents) = saved.map_err(|error| Failure::cluster(error.to_string()))?;
     let mut code = show::contents(context, "created", &record.location, &contents)?;
+    if contents.missing_files > 0 && args.keep.is_some() {
+        out::complain("old backups are not removed, because this one lacks files");
+        return Ok((record, code));
+    }
     match args.keep.map_or_else(|| Ok(Vec::new()), |keep| prune(store, &name, keep)) {
         Ok(removed) => removed.iter().try_for_each(|name| show::removed(context, &store.address(&name.to_string())))?,
         Err(error) => {
