@@ -146,6 +146,8 @@ pub(crate) const PREFLIGHT_MAX: Duration = Duration::from_secs(10);
 const _: () = assert!(PREFLIGHT_MAX.as_millis() < muster_proto::limits::RESTART_ANSWER_MS_MAX as u128);
 /// Bytes that are read of each of its outputs.
 pub(crate) const PREFLIGHT_BYTES_MAX: u64 = 4 << 10;
+/// Watchdog timeout during a restart in place, which includes reading all data.
+pub(crate) const RESTART_WATCHDOG: Duration = Duration::from_secs(600);
 /// Orders to restart that can wait while one is checked.
 pub(crate) const RESTART_ORDERS_MAX: usize = 1;
 /// Time between two checks during a rolling restart.
@@ -189,6 +191,8 @@ pub(crate) const CLUSTER_LOG_LINES_SHOWN_MAX: usize = 5;
 pub(crate) const MONITOR_ASK_MAX: Duration = Duration::from_secs(2);
 /// Largest difference between clocks that is not reported. The answers of one check can be seconds apart.
 pub(crate) const MONITOR_CLOCK_SKEW_MS_MAX: u64 = 30_000;
+/// Share of the limit of open files from which a coordinator is short of them. It gives clients half of the limit.
+pub(crate) const MONITOR_OPEN_FILES_PERCENT: u64 = 45;
 /// Longest wait for a checksum of a coordinator's state.
 pub(crate) const MONITOR_CHECKSUM_MAX: Duration = Duration::from_secs(10);
 /// Shortest time between two checksums, because a checksum costs as much as reading the complete state...
@@ -208,6 +212,10 @@ pub(crate) const MONITOR_EVENTS_MAX: usize = 200;
 
 /// Largest number of repairs per hour that `muster recover` can be configured to do.
 pub(crate) const RECOVER_PER_HOUR_MAX: usize = 1_000;
+/// Further checks, spread over one interval, that must all call for a repair before the daemon makes it.
+pub(crate) const RECOVER_CONFIRMATIONS: u32 = 10;
+/// Longest time for the `log` command of a coordinator.
+pub(crate) const RECOVER_LOG_COMMAND_MAX: Duration = Duration::from_secs(5);
 /// Time before the same repair is repeated. It doubles each time...
 pub(crate) const RECOVER_AGAIN_MIN: Duration = Duration::from_secs(30);
 /// ...up to this limit.

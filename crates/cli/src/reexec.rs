@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::exit_code::{CommandResult, Failure, OK};
 use crate::limits::{PREFLIGHT_BYTES_MAX, PREFLIGHT_MAX, RESTART_ORDERS_MAX};
-use crate::out;
+use crate::{out, service};
 
 /// First word of the answer to `--preflight`. All versions must keep the first three words.
 const READY: &str = "ready";
@@ -65,6 +65,7 @@ pub(crate) fn is_due() -> bool {
 
 /// Becomes the installed program. Returns only if that fails.
 pub(crate) fn exec() -> Failure {
+    service::restarting();
     let error = same_command().exec();
     Failure::cluster(format!("cannot restart as {}: {error}; start this process again", installed().display()))
 }

@@ -2,11 +2,13 @@
 
 use std::convert::Infallible;
 use std::io::{self, IsTerminal};
+use std::time::Duration;
 
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::exit_code::Failure;
+use crate::limits::RESTART_WATCHDOG;
 use crate::logging;
 
 /// Signs of life within one watchdog timeout, so that a late one does no harm.
@@ -47,6 +49,8 @@ impl Service {
 }
 
 async fn report_health(check: impl AsyncFn() -> Result<(), String>) {
+    // The program before a restart in place has extended the timeout.
+    set_watchdog(Duration::ZERO);
     let mut ready = Some(NotifyState::Ready);
     loop {
         match check().await {
@@ -67,6 +71,18 @@ pub(crate) fn status(line: &str) {
 /// Reports that the shutdown has begun.
 pub(crate) fn stopping() {
     notify(NotifyState::Stopping);
+}
+
+/// Extends the watchdog for a restart in place. The service manager sees no new start, so its watchdog keeps running.
+pub(crate) fn restarting() {
+    set_watchdog(RESTART_WATCHDOG);
+}
+
+/// Sets the timeout to the configured one, or to `at_least` if that is longer.
+fn set_watchdog(at_least: Duration) {
+    if let Some(configured) = sd_notify::watchdog_enabled() {
+        notify(NotifyState::Custom(&format!("WATCHDOG_USEC={}", configured.max(at_least).as_micros())));
+    }
 }
 
 fn notify(state: NotifyState<'_>) {

@@ -1,6 +1,6 @@
 //! Calls that restart coordinators and workers with the program that is installed on their machines.
 
-use muster_proto::v1::{RestartAnswer, RestartNodeRequest, RestartWorkerRequest};
+use muster_proto::v1::{HaltRequest, RestartAnswer, RestartNodeRequest, RestartWorkerRequest};
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -24,5 +24,13 @@ impl Client {
     pub async fn restart_worker(&self, request: RestartWorkerRequest) -> Result<RestartAnswer, ClientError> {
         let asked = format!("restart worker {}", request.worker);
         self.done(RestartsClient::new(self.link()).worker(request).await, &asked)
+    }
+
+    /// Ends the answering node because two leaders were seen in one term. Only a person can let it start again.
+    ///
+    /// # Errors
+    /// When the node belongs to another cluster, or the caller is not an administrator.
+    pub async fn halt_node(&self, request: HaltRequest) -> Result<(), ClientError> {
+        self.done(RestartsClient::new(self.link()).halt(request).await, "halt the coordinator").map(drop)
     }
 }

@@ -1,12 +1,18 @@
-//! Reads memory and disk usage of this process from the operating system.
+//! Reads memory, disk usage and open files of this process from the operating system.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use muster_core::leader::Usage;
 use muster_machine::Memory;
+use muster_raft::DamagedFiles;
+use parking_lot::Mutex;
 use rustix::fs::statvfs;
+use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
 
-use crate::limits::{DISK_RESERVE_BYTES_MAX, DISK_RESERVE_SHARE};
+use crate::limits::{DISK_RESERVE_BYTES_MAX, DISK_RESERVE_SHARE, OPEN_FILES_REUSE_MS};
 
 /// Reads memory and disk values. A value that cannot be read is `None`.
 pub trait HostGauges: Send + Sync + 'static {
@@ -15,6 +21,16 @@ pub trait HostGauges: Send + Sync + 'static {
 
     /// Returns the free space on the disk, and the space that must stay free.
     fn disk(&self) -> Option<Usage>;
+
+    /// Returns the number of open files, and its limit.
+    fn open_files(&self) -> Option<(u64, u64)> {
+        None
+    }
+
+    /// Returns the damaged files that are still in the data directory.
+    fn damaged_files(&self) -> DamagedFiles {
+        DamagedFiles::default()
+    }
 }
 
 /// Memory and disk usage of this process, as reported by Linux.
@@ -22,13 +38,21 @@ pub trait HostGauges: Send + Sync + 'static {
 pub struct ProcessGauges {
     memory_limit_bytes: Option<u64>,
     data: Option<PathBuf>,
+    damaged: DamagedFiles,
+    open_files: Arc<Mutex<Option<(Instant, u64)>>>,
 }
 
 impl ProcessGauges {
     /// Creates the gauges with this memory limit, or with a detected one. `data` is the directory on whose disk some
     /// space must stay free.
     pub fn new(memory_limit_bytes: Option<u64>, data: Option<PathBuf>) -> Self {
-        Self { memory_limit_bytes: memory_limit_bytes.or_else(memory_limit_bytes_found), data }
+        let memory_limit_bytes = memory_limit_bytes.or_else(memory_limit_bytes_found);
+        Self { memory_limit_bytes, data, damaged: DamagedFiles::default(), open_files: Arc::default() }
+    }
+
+    /// Reports these files as long as they exist.
+    pub fn with_damaged(self, damaged: DamagedFiles) -> Self {
+        Self { damaged, ..self }
     }
 }
 
@@ -42,6 +66,25 @@ impl HostGauges for ProcessGauges {
         let total = stat.f_blocks.saturating_mul(stat.f_frsize);
         let limit_bytes = DISK_RESERVE_BYTES_MAX.min(total / DISK_RESERVE_SHARE);
         Some(Usage { bytes: stat.f_bavail.saturating_mul(stat.f_frsize), limit_bytes })
+    }
+
+    fn open_files(&self) -> Option<(u64, u64)> {
+        let limit = getrlimit(Resource::Nofile).current?;
+        let mut last = self.open_files.lock();
+        if last.is_none_or(|(at, _)| at.elapsed() >= Duration::from_millis(OPEN_FILES_REUSE_MS)) {
+            let open = match std::fs::read_dir("/proc/self/fd") {
+                Ok(all) => all.count() as u64,
+                Err(error) if Errno::from_io_error(&error) == Some(Errno::MFILE) => limit,
+                Err(_) => return None,
+            };
+            *last = Some((Instant::now(), open));
+        }
+        last.map(|(_, open)| (open, limit))
+    }
+
+    fn damaged_files(&self) -> DamagedFiles {
+        let left = |all: &[PathBuf]| all.iter().filter(|path| path.try_exists().unwrap_or(true)).cloned().collect();
+        DamagedFiles { votes: left(&self.damaged.votes), snapshots: left(&self.damaged.snapshots) }
     }
 }
 

@@ -164,6 +164,12 @@ pub const BLOBS_MAX: usize = 1_000_000;
 pub const BLOBS_TENDED_MS: u64 = 60_000;
 /// Time between two checks whether a scheduled backup is due.
 pub const BACKUP_CHECK_MS: u64 = 1_000;
+/// Longest wait for another node to say that it stays during a restart of this one.
+pub const STAYS_WAIT_MS_MAX: u64 = 3_000;
+/// Pause before that node is asked again.
+pub const STAYS_RETRY_MS: u64 = 100;
+/// Time for which a count of the open files is reused, because counting thousands takes milliseconds.
+pub const OPEN_FILES_REUSE_MS: u64 = 1_000;
 /// Time after which a failed backup is tried again, unless the schedule is faster.
 pub const BACKUP_RETRY_MS: u64 = 300_000;
 /// Longest wait for one node's scheduled backup. The leader then asks the next node.

@@ -36,6 +36,11 @@ impl DataDir {
         self.root.join("differs")
     }
 
+    /// Returns the file that says why a coordinator was halted. It does not start while the file exists.
+    pub fn halted(&self) -> PathBuf {
+        self.root.join("halted")
+    }
+
     /// Returns the file with the version number of the layout.
     pub fn format(&self) -> PathBuf {
         self.root.join("format")

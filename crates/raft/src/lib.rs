@@ -20,6 +20,7 @@ mod close_log;
 mod cluster;
 mod codec;
 mod completion;
+mod damaged;
 pub mod disk;
 pub mod error;
 mod failure;
@@ -55,6 +56,7 @@ mod tests;
 mod wal_pointers;
 
 pub use cluster::{ChangeError, Member};
+pub use damaged::DamagedFiles;
 pub use disk::{Disk, DiskEntry, DiskFile, RealDisk, write_atomically};
 pub use error::{ProposeError, ReadError, StartError};
 pub use failure::StorageFailure;

@@ -62,6 +62,7 @@ impl VoteFile {
             Err(error) => return Err(error),
         };
         let (last, is_whole) = parse(&path, bytes.as_deref().unwrap_or_default())?;
+        keep_if_damaged(disk.as_ref(), &path, bytes.as_deref().unwrap_or_default())?;
         let end = if bytes.is_some() && is_whole { Some(disk.append(&path)?) } else { None };
         let counts = is_member || bytes.is_some();
         let mut votes = Votes { disk, path, own, counts, last, end, bytes: bytes.map_or(0, |bytes| bytes.len()) };
@@ -106,6 +107,16 @@ impl Votes {
         self.last = Some(*vote);
         Ok(())
     }
+}
+
+/// Copies a damaged file, because the next vote replaces it. An interrupted write leaves only zeros or a short record.
+fn keep_if_damaged(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut written = bytes.as_chunks::<RECORD_BYTES>().0.iter().filter(|record| **record != [0; RECORD_BYTES]);
+    if written.any(|record| crc32fast::hash(&record[..CRC_AT]).to_be_bytes() != record[CRC_AT..]) {
+        let copy = path.with_extension(format!("{:08x}.{}", crc32fast::hash(bytes), crate::damaged::EXTENSION));
+        write_atomically(disk, &copy, |out| out.write_all(bytes))?;
+    }
+    Ok(())
 }
 
 fn encode(vote: &Vote) -> [u8; RECORD_BYTES] {

@@ -13,7 +13,7 @@ use muster_client::{Access, channel_tcp};
 use muster_coordinator::listen::{Callers, DialTcp, DialTls, accept};
 use muster_coordinator::{Audit, Channels, Config, Coordinator, Guard, ProcessGauges};
 use muster_identity::Tls;
-use muster_raft::{Formation, Leadership, PeerAddress, RaftHandle, RaftOptions, RealDisk};
+use muster_raft::{DamagedFiles, Formation, Leadership, PeerAddress, RaftHandle, RaftOptions, RealDisk};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -85,6 +85,7 @@ async fn serve(
         return reexec::report_ready();
     }
     let (place, _lock) = own_dir::open(args.data_dir.as_deref(), Kind::Coordinator, &args.node_id)?;
+    check_not_halted(&place)?;
     let listener = TcpListener::bind(args.listen).await;
     let listener = listener.map_err(|error| Failure::cluster(format!("cannot listen on {}: {error}", args.listen)))?;
     let listen = listener.local_addr().map_err(|error| Failure::cluster(error.to_string()))?;
@@ -110,8 +111,7 @@ async fn serve(
     config.backup_store.clone_from(&args.backup_store);
     let (restarts, orders) = Orders::channel();
     config.restarts = Some(restarts);
-    let memory_limit = args.memory_limit.map(|limit| limit.as_u64());
-    config.gauges = Arc::new(ProcessGauges::new(memory_limit, Some(place.data.root().to_owned())));
+    config.gauges = Arc::new(gauges(args, &place)?);
     config.set_lease_ttl(args.worker_timeout);
     let timing = config.timing();
     let started = muster_coordinator::start(raft.clone(), config, Arc::new(LocalWorkers)).await;
@@ -125,9 +125,10 @@ async fn serve(
         ended = run(context, &raft, &coordinator, orders) => ended,
         never = service.run(async || coordinator.check_alive(), || reload(tls.as_deref())) => match never {},
     };
-    // After this message, systemd would kill a process that restarts in place.
-    if !reexec::is_due() {
-        service::stopping();
+    match reexec::is_due() {
+        true => service::restarting(),
+        // After this message, systemd would kill a process that restarts in place.
+        false => service::stopping(),
     }
     if ended.is_ok() {
         hand_over(context, &raft).await;
@@ -138,6 +139,21 @@ async fn serve(
         logging::failure(&format!("the log was not closed cleanly: {error}; everything acknowledged is in it"));
     }
     ended
+}
+
+/// Must run before consensus starts, because a leader could overwrite the log, which is evidence.
+fn check_not_halted(place: &ProjectDir) -> Result<(), Failure> {
+    match std::fs::read_to_string(place.data.halted()) {
+        Ok(why) => Err(Failure::cluster(why)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(place.unusable(&error)),
+    }
+}
+
+fn gauges(args: &Settings, place: &ProjectDir) -> Result<ProcessGauges, Failure> {
+    let damaged = DamagedFiles::list(&place.data.raft(), &RealDisk).map_err(|error| place.unusable(&error))?;
+    let memory_limit = args.memory_limit.map(|limit| limit.as_u64());
+    Ok(ProcessGauges::new(memory_limit, Some(place.data.root().to_owned())).with_damaged(damaged))
 }
 
 fn peers(args: &Settings, encrypted: bool) -> Result<Vec<PeerAddress>, Failure> {

@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
 
+use futures::future::join_all;
+use muster_client::{Access, Client};
 use rustix::process::Signal;
 
 use crate::support::nodes::Nodes;
-use crate::support::{MUSTER, Running, Sandbox, until};
+use crate::support::{MUSTER, PATIENCE, Running, Sandbox, until};
 
 /// Returns the same command with the sandbox's `muster` as its program.
 fn installed(command: Command) -> Command {
@@ -164,4 +167,41 @@ fn sigterm_overrides_a_waiting_restart() {
     run.wait().exits(0);
     worker.wait().exits(0);
     assert_eq!(sandbox.lines("effects"), ["once"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn orders_at_once_leave_a_majority() {
+    let (sandbox, nodes) = cluster(3);
+    until(|| sandbox.run(&nodes.line("monitor --once")).code == Some(0), || "not healthy".into());
+    // A node that accepts its order never returns.
+    install_script(&sandbox, "echo ready 9.0.0 99");
+    let order = async |n: usize| {
+        let client = Client::connect_tcp(nodes.address(n), &Access::default()).await.expect("it listens");
+        client.restart_node(&format!("n{n}"), false).await.expect("it answers").refusal
+    };
+    let mut refusals = join_all((0..3).map(&order)).await;
+    for (n, refusal) in refusals.iter_mut().enumerate().filter(|(_, refusal)| !refusal.is_empty()) {
+        *refusal = order(n).await;
+    }
+    assert_eq!(refusals.iter().filter(|why| why.contains("no majority would remain")).count(), 2, "{refusals:?}");
+    sandbox.run(&nodes.line("tenants set other --weight 2")).exits(0);
+}
+
+#[test]
+fn restart_extends_the_watchdog_until_ready() {
+    let sandbox = Sandbox::new();
+    let socket = sandbox.path("manager");
+    let manager = UnixDatagram::bind(&socket).expect("a socket");
+    manager.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    let nodes = Nodes::start_with(&sandbox, 1, move |mut command| {
+        command.env("NOTIFY_SOCKET", &socket).env("WATCHDOG_USEC", "30000000");
+        command
+    });
+    let restart = sandbox.start("restart", &nodes.line("restart --rolling --allow-downtime"));
+    let mut buffer = [0; 4_096];
+    for message in ["READY=1", "WATCHDOG_USEC=600000000", "WATCHDOG_USEC=30000000", "READY=1"] {
+        let arrives = || manager.recv(&mut buffer).is_ok_and(|size| buffer[..size].trim_ascii() == message.as_bytes());
+        until(arrives, || format!("no {message}"));
+    }
+    restart.wait().exits(0);
 }

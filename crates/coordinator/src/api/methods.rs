@@ -91,6 +91,8 @@ pub(crate) const METHODS: &[Method] = &[
     method("/muster.v1.Backups/Record", Role::Admin, Route::Leader, Weight::Change),
     method("/muster.v1.Restarts/Check", Role::Admin, Route::Here, Weight::Vital),
     method("/muster.v1.Restarts/Node", Role::Admin, Route::Here, Weight::Vital),
+    also_of_nodes("/muster.v1.Restarts/Stays", Role::Read),
+    method("/muster.v1.Restarts/Halt", Role::Admin, Route::Here, Weight::Vital),
     method("/muster.v1.Restarts/Worker", Role::Admin, Route::Leader, Weight::Change),
 ];
 

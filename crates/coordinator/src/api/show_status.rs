@@ -1,6 +1,7 @@
 //! Reports the status of the coordinator.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use muster_core::leader::Level;
 use muster_core::{explain, view};
@@ -32,6 +33,9 @@ pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {
         false => (Level::ReadOnly, "no leader is known".to_owned()),
         true => (load.level(), load.reason().to_owned()),
     };
+    let (open_files, open_files_limit) = shared.config.gauges.open_files().unwrap_or_default();
+    let damaged = shared.config.gauges.damaged_files();
+    let shown = |paths: &[PathBuf]| paths.iter().map(|path| path.display().to_string()).collect();
     Ok(StatusReply {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         pid: std::process::id(),
@@ -52,6 +56,10 @@ pub(crate) fn call(shared: &Shared) -> Result<StatusReply, Status> {
         memory_limit_bytes: memory.map_or(0, |room| room.limit_bytes),
         disk_free_bytes: disk.map_or(0, |room| room.bytes),
         disk_reserve_bytes: disk.map_or(0, |room| room.limit_bytes),
+        open_files,
+        open_files_limit,
+        damaged_votes: shown(&damaged.votes),
+        damaged_snapshots: shown(&damaged.snapshots),
         refused: shared.admission.refused(),
         heartbeat_ms: timing.heartbeat_ms,
         lease_ttl_ms: timing.lease_ttl_ms,

@@ -120,7 +120,7 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
             format!("{} {}", if set.quarantined { "quarantine" } else { "release" }, set.worker)
         }),
         "Blobs/Collect" => "unused files".to_owned(),
-        "Restarts/Node" => "this coordinator".to_owned(),
+        "Restarts/Node" | "Restarts/Halt" => "this coordinator".to_owned(),
         "Restarts/Worker" => of(message, |order: RestartWorkerRequest| {
             format!("{} {}", if order.check_only { "check" } else { "restart" }, order.worker)
         }),

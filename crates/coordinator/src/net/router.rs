@@ -56,7 +56,7 @@ impl Services {
         let workers = WorkersServer::new(WorkersService::new(Arc::clone(shared)));
         let cluster = ClusterServer::new(ClusterService::new(Arc::clone(shared)));
         let backups = BackupsServer::new(BackupsService::new(Arc::clone(shared)));
-        let restarts = RestartsServer::new(RestartsService(Arc::clone(shared)));
+        let restarts = RestartsServer::new(RestartsService::new(Arc::clone(shared)));
         let blobs = BlobsServer::new(BlobsService::new(Arc::clone(shared)));
         Self {
             shared: Arc::clone(shared),
