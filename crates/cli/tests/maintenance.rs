@@ -2,6 +2,8 @@
 
 #[path = "maintenance/backups.rs"]
 mod backups;
+#[path = "maintenance/damage.rs"]
+mod damage;
 #[path = "maintenance/recovery.rs"]
 mod recovery;
 #[path = "maintenance/rolling.rs"]
@@ -10,4 +12,6 @@ mod rolling;
 mod s3;
 #[path = "maintenance/schedule.rs"]
 mod schedule;
+#[path = "maintenance/shortages.rs"]
+mod shortages;
 mod support;

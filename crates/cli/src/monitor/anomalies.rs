@@ -1,26 +1,40 @@
-//! Finds problems of coordinators that answer, by comparing their answers. Pure.
+//! Finds problems of coordinators that answer. Pure.
 
+use muster_proto::v1::StatusReply;
 use muster_raft::limits::LEADERLESS_MS;
 
 use super::finding::{Finding, Problem, Severity};
 use super::observation::{Observation, Standing};
-use crate::limits::MONITOR_CLOCK_SKEW_MS_MAX;
+use crate::limits::{MONITOR_CLOCK_SKEW_MS_MAX, MONITOR_OPEN_FILES_PERCENT};
 
 pub(super) fn findings(seen: &Observation) -> Vec<Finding> {
-    two_leaders(seen).into_iter().chain(cut_off(seen)).chain(clocks(seen)).chain(backup(seen)).collect()
+    let compared = two_leaders(seen).into_iter().chain(cut_off(seen)).chain(clocks(seen)).chain(backup(seen));
+    compared.chain(seen.answers().flat_map(|(node, answer)| files(&node.name, &answer.status))).collect()
 }
 
-/// Leaders of different terms are normal for a moment. Two of one term mean that a node has voted twice.
 fn two_leaders(seen: &Observation) -> Option<Finding> {
-    // Only the status has the role and the term of one instant.
-    let leaders = || seen.fellows().filter(|(_, answer)| answer.status.leader);
-    leaders().enumerate().find_map(|(at, (one, answer))| {
-        let term = answer.status.term;
-        let (other, _) = leaders().skip(at + 1).find(|(_, other)| other.status.term == term)?;
-        let what = format!("two coordinators lead in term {term}");
-        let evidence = format!("{} at {}, and {} at {}", one.name, one.address, other.name, other.address);
-        Some(Finding::new(Severity::Critical, Problem::TwoLeaders, "", &what, &evidence))
-    })
+    let (term, [one, other]) = seen.two_leaders()?;
+    let what = format!("two coordinators lead in term {term}");
+    let evidence = format!("{} at {}, and {} at {}", one.name, one.address, other.name, other.address);
+    Some(Finding::new(Severity::Critical, Problem::TwoLeaders, "", &what, &evidence))
+}
+
+/// Returns what a node reports about its files: damaged ones, and too many open ones.
+fn files(name: &str, status: &StatusReply) -> impl Iterator<Item = Finding> {
+    let warn = |problem, what: &str, evidence: String| {
+        Finding::new(Severity::Warning, problem, name, &format!("{name} {what}"), &evidence)
+    };
+    let damaged = |problem, what, paths: &[String]| {
+        (!paths.is_empty()).then(|| warn(problem, what, format!("it works without it, and keeps {}", paths.join(", "))))
+    };
+    let (open, limit) = (status.open_files, status.open_files_limit);
+    let descriptors = (open.saturating_mul(100).checked_div(limit) >= Some(MONITOR_OPEN_FILES_PERCENT)).then(|| {
+        let evidence = format!("{open} of {limit} are in use, and clients get only half");
+        warn(Problem::Descriptors, "is short of file descriptors", evidence)
+    });
+    let votes = damaged(Problem::CorruptVote, "has a corrupt vote", &status.damaged_votes);
+    let snapshots = damaged(Problem::CorruptSnapshot, "has a corrupt snapshot", &status.damaged_snapshots);
+    [votes, snapshots, descriptors].into_iter().flatten()
 }
 
 fn cut_off(seen: &Observation) -> impl Iterator<Item = Finding> {

@@ -50,6 +50,22 @@ pub(crate) enum Problem {
     Flapping,
     /// The clock of a node differs from those of the other nodes.
     ClockSkew,
+    /// The log of a node is damaged.
+    CorruptLog,
+    /// The vote file of a node was damaged.
+    CorruptVote,
+    /// A snapshot of a node is damaged.
+    CorruptSnapshot,
+    /// A node has ended because its state differs from that of a majority.
+    CorruptState,
+    /// The data of a node has no valid identity, or that of another or a removed node.
+    NodeId,
+    /// A node has ended because its disk is full.
+    DiskFull,
+    /// A node is short of file descriptors.
+    Descriptors,
+    /// A node was halted after two leaders were seen.
+    Halted,
     /// The last scheduled backup failed.
     Backup,
     /// The state of the workers is unknown.
@@ -98,6 +114,14 @@ impl Problem {
             Self::CutOff => "cut_off",
             Self::Flapping => "flapping",
             Self::ClockSkew => "clock_skew",
+            Self::CorruptLog => "corrupt_log",
+            Self::CorruptVote => "corrupt_vote",
+            Self::CorruptSnapshot => "corrupt_snapshot",
+            Self::CorruptState => "corrupt_state",
+            Self::NodeId => "node_id",
+            Self::DiskFull => "disk_full",
+            Self::Descriptors => "descriptors",
+            Self::Halted => "halted",
             Self::Backup => "backup",
             Self::WorkUnknown => "work_unknown",
             Self::NoWorkers => "no_workers",

@@ -53,7 +53,7 @@ fn member(seen: &Observation, row: &NodeRow) -> Option<Finding> {
         Standing::Silent(silence) => {
             let cause = match seen.leader() {
                 None => "",
-                Some(_) if is_heard(row) => "; it may be unreachable only from here",
+                Some(_) if is_heard(row) => "; it may be unreachable only from here, or out of file descriptors",
                 Some(_) => "; it hangs, or its machine is off or cut off",
             };
             let evidence = format!("{}{}{cause}", silence.why, heard(row));

@@ -114,6 +114,16 @@ impl Observation {
         self.fellows().filter(leads).max_by_key(|(_, answer)| answer.nodes.term)
     }
 
+    /// Returns a term with two leaders, and these nodes. Leaders of different terms are normal for a moment.
+    pub(crate) fn two_leaders(&self) -> Option<(u64, [&Node; 2])> {
+        // Only the status has the role and the term of one instant.
+        let leaders = || self.fellows().filter(|(_, answer)| answer.status.leader);
+        leaders().enumerate().find_map(|(at, (one, answer))| {
+            let (other, _) = leaders().skip(at + 1).find(|(_, other)| other.status.term == answer.status.term)?;
+            Some((answer.status.term, [one, other]))
+        })
+    }
+
     /// Returns the leader's answer and the node that gave it.
     pub(crate) fn leading(&self) -> Option<(&Node, &Answer)> {
         let voters = self.voters();
@@ -205,7 +215,9 @@ impl Observation {
         // Two addresses may belong to the same process.
         self.nodes.retain(|node| {
             let Ok(answer) = &node.answer else { return true };
-            let who = (answer.nodes.node.clone(), answer.nodes.incarnation.clone(), answer.status.pid);
+            // Cloned containers have the same process id.
+            let process = (answer.status.pid, answer.status.started_ms);
+            let who = (answer.nodes.node.clone(), answer.nodes.incarnation.clone(), process);
             let new = !seen.contains(&who);
             seen.push(who);
             new
@@ -216,7 +228,7 @@ impl Observation {
     /// Returns true if the leader will be known in a moment. In the first case, enough voters answer to elect a leader.
     /// There is none yet, or a voter does not know it yet. In the second case, there is a leader, but its majority
     /// seems to have just exited.
-    pub(super) fn is_unsettled(&self) -> bool {
+    pub(crate) fn is_unsettled(&self) -> bool {
         let voters = self.voters();
         if voters.work < voters.majority() {
             return self.leader().is_some() && voters.work + voters.unknown - voters.doubtful < voters.majority();
@@ -304,6 +316,14 @@ mod tests {
         assert!(both.member("x").is_none() && both.member("b").is_some());
         let one_of_three = seen([follower("a", 3), down("b"), down("c"), alone]);
         assert_eq!(one_of_three.members().len(), 3, "the one with more members");
+    }
+
+    #[test]
+    fn clone_with_the_same_pid_is_another_node() {
+        let mut both = seen([leader("a", 3), leader("a", 3)]);
+        both.nodes[1].answer.as_mut().expect("it answers").status.started_ms += 1;
+        both.settle_names();
+        assert!(both.two_leaders().is_some());
     }
 
     #[test]

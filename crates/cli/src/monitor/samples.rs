@@ -15,7 +15,7 @@ fn incarnation(name: &str) -> String {
     format!("{:016x}", name.bytes().fold(0, |sum: u64, byte| sum * 256 + u64::from(byte)))
 }
 
-fn row(name: &str) -> NodeRow {
+pub(crate) fn row(name: &str) -> NodeRow {
     NodeRow {
         name: name.into(),
         address: format!("{name}:1"),

@@ -10,6 +10,10 @@ pub(crate) fn allows(seen: &Observation, action: &Action, node: &str) -> Result<
         Action::Start if seen.member(node).is_some_and(is_heard) => {
             Err("the leader heard from it within the last second; a firewall may refuse only this machine".into())
         }
+        // A follower still names a dead leader, but only a living one lists the workers.
+        Action::Start if seen.leader().is_none() && seen.workers.is_ok() => {
+            Err("the cluster has a leader that does not answer here; only it knows who is missing".into())
+        }
         // Only starts can bring a majority back.
         Action::Start => Ok(()),
         _ if voters.work < voters.majority() => {

@@ -22,15 +22,18 @@ pub(crate) struct Known {
     pub(crate) address: String,
     /// Command that starts the coordinator, as separate words without a shell. Empty if a person starts it.
     pub(crate) start: Vec<String>,
+    /// Command that prints the end of the coordinator's log. Empty if there is none.
+    pub(crate) log: Vec<String>,
 }
 
 const KEYS: [&str; 8] =
     ["interval", "nodes", "repairs-per-hour", "start-limit", "tls-ca", "tls-cert", "tls-key", "token-file"];
 
 fn node_of(entry: &Section<'_>) -> Result<Known, FileError> {
-    entry.only(&["name", "address", "start"])?;
+    entry.only(&["name", "address", "start", "log"])?;
     let word = |key: &str| Ok(entry.setting(key)?.unwrap_or_default());
-    Ok(Known { name: word("name")?, address: word("address")?, start: entry.texts("start")?.unwrap_or_default() })
+    let command = |key: &str| entry.texts(key).map(Option::unwrap_or_default);
+    Ok(Known { name: word("name")?, address: word("address")?, start: command("start")?, log: command("log")? })
 }
 
 /// See the module's documentation.
@@ -127,7 +130,7 @@ mod tests {
             let config = read(name, text).expect("valid");
             assert_eq!(
                 config.nodes,
-                [Known { name: "a".into(), address: "a:1".into(), start: vec!["x".into(), "y z".into()] }]
+                [Known { name: "a".into(), address: "a:1".into(), start: vec!["x".into(), "y z".into()], log: vec![] }]
             );
             assert_eq!((config.interval, config.repairs_per_hour), (Duration::from_secs(1), 6));
             let ca = config.access.tls_ca.expect("it is named");

@@ -245,6 +245,12 @@ pub(crate) fn by_hand(finding: &Finding, seen: &Observation, config: &Config) ->
             format!("add it with `muster admin add-node`, or put it into {}", config.path.display())
         }
         Problem::TwoLeaders => "stop both, and keep their data: look for a cloned or rolled-back disk".into(),
+        Problem::CorruptLog | Problem::CorruptVote | Problem::CorruptSnapshot | Problem::CorruptState => {
+            after_damage(finding, seen).into()
+        }
+        Problem::NodeId => "check its --node-id and --data-dir, and that the right disk is mounted".into(),
+        Problem::DiskFull => "free some space, but delete nothing in its data directory".into(),
+        Problem::Descriptors => "raise LimitNOFILE or `ulimit -Hn`, or find the client with many connections".into(),
         Problem::CutOff => "check the network, firewalls and certificates between the coordinators".into(),
         Problem::ClockSkew => "synchronise the clocks: certificates, tokens and backups depend on them".into(),
         Problem::Backup => "remove the cause; setting `muster backup schedule` again retries at once".into(),
@@ -252,6 +258,17 @@ pub(crate) fn by_hand(finding: &Finding, seen: &Observation, config: &Config) ->
         Problem::NoWorkers => "start workers: `muster worker --cluster ...`".into(),
         _ => return None,
     })
+}
+
+fn after_damage(finding: &Finding, seen: &Observation) -> &'static str {
+    if seen.answers().any(|(node, _)| node.name == finding.about) {
+        "check its disk, then move the damaged file out of the data directory"
+    } else if seen.leader().is_some() {
+        "check its machine, move its data directory away, and start it with an empty one. `muster recover apply` then \
+         replaces the old node"
+    } else {
+        "keep its data. Bring a majority of the coordinators back first, or restore a backup"
+    }
 }
 
 /// Describes the last resort if the data of the silent voters is lost for good.
@@ -288,6 +305,7 @@ mod tests {
             name: name.into(),
             address: format!("{name}:1"),
             start: vec!["run".into(), name.into()],
+            log: Vec::new(),
         };
         Config {
             path: "f".into(),

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::config::{Config, Known};
 use super::plan::{Action, Repair};
-use super::trail;
+use super::{logs, trail};
 use crate::host::cluster::Endpoints;
 use crate::limits::{
     CLUSTER_LOG_LINES_SHOWN_MAX, MONITOR_ASK_MAX, RECOVER_CHANGE_MAX, RECOVER_CHECK_MAX, RECOVER_LOG_BYTES_MAX,
@@ -132,10 +132,17 @@ impl Workshop {
     async fn start(&mut self, name: &str) -> Result<String, String> {
         let log = self.dir.join(format!("{}.log", file_name(name)));
         let known = self.config.node(name).ok_or("it is no longer in the file")?;
+        let size = || fs::metadata(&log).ok().map(|file| file.len());
+        let size_before = size();
         let mut child = spawn(&known.start, self.config.path.parent(), &log)?;
         let answers = self.answers(known, &mut child).await;
         self.started.insert(name.to_owned(), child);
-        answers.map_err(|why| format!("{why}; {}", last_words(&log)))
+        answers.map_err(|why| {
+            // The output of an earlier start does not explain this one. `last_words` reports an unreadable file.
+            let output = end_of(&log).ok().filter(|_| size() != size_before);
+            let cause = output.and_then(|output| logs::cause(name, &output)).map(|cause| cause.what + ": ");
+            format!("{}{why}; {}", cause.unwrap_or_default(), last_words(&log))
+        })
     }
 
     /// Waits until the started coordinator answers with the expected name.
@@ -231,7 +238,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let start = ["sh", "-c", "echo begun; exec sleep 600"].map(str::to_owned).into();
         // No process listens on port 1 of this machine.
-        let known = Known { name: "a".into(), address: "127.0.0.1:1".into(), start };
+        let known = Known { name: "a".into(), address: "127.0.0.1:1".into(), start, log: Vec::new() };
         let config = Config {
             path: "f".into(),
             nodes: vec![known],

@@ -138,6 +138,10 @@ fn a_full_disk_ends_its_node_only(choose: impl FnOnce(&Lab) -> String) {
     until(more, || lab.said(&full));
     let done = lab.take(&full).wait().exits(6);
     done.says("No space left on device").says("free some space and start again").says(&format!("data/{full}"));
+    let log = ["tail", "-n1", &format!("{full}.err")];
+    let node = serde_json::json!({ "name": full, "address": lab.address(&full), "log": log });
+    lab.sandbox.write("recover.json", serde_json::json!({ "nodes": [node] }).to_string());
+    lab.ask("recover --config recover.json").says(&format!("{full} has a full disk"));
     disk_of(&lab, &full).make_room();
     lab.start(&full);
     lab.until_equal();

@@ -1,34 +1,36 @@
 //! Faults that `muster recover` must tell apart.
 
 use std::fs;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::backups::free_address;
+use crate::damage::files;
 use crate::support::nodes::Nodes;
 use crate::support::{MUSTER, Sandbox, until};
 
 const DAEMON: &str = "recover daemon --config recover.json --data-dir recover";
 
-fn configure(sandbox: &Sandbox, addresses: &str) {
+pub(crate) fn configure(sandbox: &Sandbox, addresses: &str) {
     let node = |(n, address): (usize, &str)| {
         let line = format!("coordinator --node-id n{n} --data-dir data-n{n} --listen {address}");
         let start: Vec<_> = [MUSTER].into_iter().chain(line.split(' ')).collect();
-        json!({ "name": format!("n{n}"), "address": address, "start": start })
+        let log = ["tail", "-n1", &format!("n{n}.err")];
+        json!({ "name": format!("n{n}"), "address": address, "start": start, "log": log })
     };
     let nodes: Vec<Value> = addresses.split(',').enumerate().map(node).collect();
     sandbox.write("recover.json", json!({ "nodes": nodes, "interval": "100ms" }).to_string());
 }
 
-fn until_diagnosed(sandbox: &Sandbox, text: &str) {
+pub(crate) fn until_diagnosed(sandbox: &Sandbox, text: &str) {
     let diagnosis = || sandbox.run("recover plan --config recover.json").stdout;
     until(|| diagnosis().contains(text), diagnosis);
 }
 
 #[test]
-fn two_leaders_halt_the_daemon_for_good() {
+fn two_leaders_halt_daemon_and_coordinators() {
     let sandbox = Sandbox::new();
     let mut nodes = Nodes::start(&sandbox, 1);
     nodes.processes.remove(0).kill();
@@ -41,8 +43,19 @@ fn two_leaders_halt_the_daemon_for_good() {
     let clone = sandbox.start("clone", &format!("coordinator --node-id n0 --data-dir clone --listen {at}"));
     clone.until_stdout(|text| text.contains("this node leads"));
     configure(&sandbox, &format!("{},{at}", nodes.all()));
-    sandbox.run(DAEMON).exits(6).says("two coordinators lead in term").says("halted");
-    clone.kill();
+    sandbox.write("watch.json", sandbox.read("recover.json").replacen('{', "{\"repairs-per-hour\": 0,", 1));
+    sandbox.run("recover daemon --config watch.json --data-dir watch").exits(6).does_not_say("is halted");
+    sandbox.run(DAEMON).exits(6).says("two coordinators lead in term").says(&format!("n0 at {at} is halted"));
+    for leader in [clone, nodes.processes.remove(0)] {
+        leader.wait().exits(6).says("halted because two coordinators led in term");
+    }
+    assert_eq!(sandbox.read("recover/audit.jsonl").matches("is halted").count(), 2);
+    until_diagnosed(&sandbox, "n0 was halted after two leaders");
+    let log = files(&sandbox, "data-n0/raft/log");
+    sandbox.run("coordinator --node-id n0 --data-dir data-n0 --listen 127.0.0.1:0").exits(6).says("halted because");
+    assert_eq!(files(&sandbox, "data-n0/raft/log"), log);
+    fs::remove_file(sandbox.path("data-n0/halted")).expect("it exists");
+    nodes.restart(&sandbox, 0);
     sandbox.run(DAEMON).exits(6).says("two-leaders.txt");
     sandbox.run("recover apply --yes --config recover.json --data-dir recover").exits(6).says("halted");
     assert!(sandbox.read("recover/two-leaders.txt").contains(&at));
@@ -107,4 +120,57 @@ fn wrong_clock_is_named() {
     });
     configure(&sandbox, &nodes.all());
     until_diagnosed(&sandbox, "the clock of n1 differs");
+}
+
+/// The last follower still names its dead leader, which must not hold the daemon back.
+#[test]
+fn daemon_starts_a_lost_majority() {
+    let sandbox = Sandbox::new();
+    let mut nodes = Nodes::start(&sandbox, 3);
+    until(|| sandbox.run(&nodes.line("admin transfer-leader n1")).code == Some(0), || "n1 does not lead".into());
+    nodes.processes[0].until_stdout(|text| text.contains("n1 leads"));
+    nodes.processes.truncate(1);
+    let node = |n| json!({ "name": format!("n{n}"), "address": nodes.address(n), "start": ["touch", "started"] });
+    sandbox.write("recover.json", json!({ "nodes": ([0, 1, 2].map(node)), "interval": "100ms" }).to_string());
+    let daemon = sandbox.start("daemon", DAEMON);
+    until(|| sandbox.path("started").exists(), || daemon.stdout());
+    assert!(daemon.stdout().contains("the majority is lost"), "{}", daemon.stdout());
+}
+
+#[test]
+fn expiring_certificate_is_named() {
+    let sandbox = Sandbox::new();
+    for line in ["init", "issue n0 --role node --host 127.0.0.1 --days 2", "issue me"] {
+        sandbox.run(&format!("certs {line} --dir .")).exits(0);
+    }
+    let nodes = Nodes::start_with(&sandbox, 1, |mut command| {
+        command.args("--tls-ca ca.pem --tls-cert n0.pem --tls-key n0.key".split(' '));
+        command
+    });
+    let report = sandbox.run(&nodes.line("monitor --once --tls-ca ca.pem --tls-cert me.pem --tls-key me.key"));
+    report.exits(1).says("the certificate of n0 expires in");
+}
+
+#[test]
+fn other_version_is_named() {
+    let sandbox = Sandbox::new();
+    let own = env!("CARGO_PKG_VERSION");
+    let other = format!("9{}", &own[1..]);
+    let patch = format!("LC_ALL=C sed 's/{}/{other}/g' \"$0\" > other && chmod +x other", own.replace('.', "[.]"));
+    assert!(Command::new("sh").args(["-c", &patch, MUSTER]).current_dir(sandbox.path("")).status().unwrap().success());
+    let nodes = Nodes::start_with(&sandbox, 2, |command| match command.get_args().any(|word| word == "n1") {
+        true => through_shell(&command, "exec ./other"),
+        false => command,
+    });
+    configure(&sandbox, &nodes.all());
+    until_diagnosed(&sandbox, &format!("different versions of muster\n    seen    {own} on n0; {other} on n1"));
+}
+
+/// Appends the arguments of a command to a script, in which `$0` is its program.
+pub(crate) fn through_shell(command: &Command, script: &str) -> Command {
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", &format!("{script} \"$@\"")]).arg(command.get_program()).args(command.get_args());
+    shell.current_dir(command.get_current_dir().expect("the sandbox")).stdin(Stdio::null()).env_clear();
+    shell.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    shell
 }

@@ -13,12 +13,13 @@ use crate::host::lock::Lock;
 use crate::monitor::finding::Problem;
 use crate::monitor::observe::Watcher;
 use crate::monitor::plain;
-use crate::recover::caution;
+use crate::recover::decider::{Decider, Policy};
 use crate::recover::flapping::Restarts;
 use crate::recover::plan::Repair;
 use crate::recover::record::Record;
 use crate::recover::repair::Workshop;
 use crate::recover::trail::halt_after_two_leaders;
+use crate::recover::{halt, logs};
 use crate::report::duration;
 
 /// Messages that were already printed, so that each is printed only once.
@@ -26,8 +27,6 @@ use crate::report::duration;
 struct Reported {
     verdict: String,
     findings: BTreeMap<(Problem, String), String>,
-    /// Repairs that the last check planned, and whether the reason for not doing them was reported.
-    planned: BTreeMap<String, bool>,
     /// Whether repairs cannot be recorded. They are not done then.
     unnoted: bool,
 }
@@ -50,14 +49,29 @@ async fn look_after(context: &Context, workshop: &mut Workshop) -> CommandResult
     let (mut told, mut pause) = (Reported::default(), Duration::ZERO);
     let mut watcher = Watcher::new(workshop.endpoints.clone());
     let mut restarts = Restarts::default();
+    let (config, mut decider) = (workshop.config.clone(), Decider::new(Policy::default()));
+    let mut causes = Vec::new();
     loop {
         let (again, seen) = watcher.look(pause).await;
-        (watcher, pause) = (again, workshop.config.interval);
-        let mut found = Diagnosis::new(seen, &workshop.config);
-        found.health.findings.extend(restarts.flapping(&found.seen));
+        let mut found = Diagnosis::new(seen, &config);
+        if let Err(halted) = halt_after_two_leaders(workshop.dir(), &found.seen, &found.health.findings) {
+            told.findings(context, &found);
+            let outcomes = halt::coordinators(workshop, &found.seen).await;
+            for (step, text) in outcomes.unwrap_or_else(|why| vec![("failed", format!("halt: {why}"))]) {
+                show::step(context, step, &text);
+            }
+            return Err(halted);
+        }
+        let decision = decider.decide(&found.seen, &found.repairs, &config, &record, |repair| workshop.allows(repair));
+        (watcher, pause) = (again, decision.pause);
+        // Reading logs can take seconds, and must not delay the checks before a repair.
+        if pause == config.interval {
+            causes = logs::causes(&found.health.findings, &config).await;
+        }
+        found.health.findings.extend(causes.iter().cloned().chain(restarts.flapping(&found.seen)));
         told.findings(context, &found);
-        halt_after_two_leaders(workshop.dir(), &found.seen, &found.health.findings)?;
-        let Some(repair) = told.due(context, &found, &record, workshop) else { continue };
+        decision.held.iter().for_each(|why| show::step(context, "held", why));
+        let Some(repair) = decision.due else { continue };
         // The repair is recorded first, so that it counts even if it ends this process.
         let noted = record.begin(workshop.dir(), repair.title(), duration::wall_ms_now());
         if !told.is_noted(context, &repair, noted) {
@@ -68,8 +82,6 @@ async fn look_after(context: &Context, workshop: &mut Workshop) -> CommandResult
             Ok(done) => show::step(context, "done", &done),
             Err(why) => show::step(context, "failed", &format!("{}: {why}", repair.title())),
         }
-        // After a repair, two new checks must agree before the next one.
-        told.planned.clear();
     }
 }
 
@@ -102,44 +114,5 @@ impl Reported {
             show::step(context, "held", &format!("{}: {failure}", repair.title()));
         }
         noted.is_ok()
-    }
-
-    /// Returns the next repair, which the previous check must have planned too. Reports once why other repairs are not
-    /// done.
-    fn due(
-        &mut self,
-        context: &Context,
-        found: &Diagnosis,
-        record: &Record,
-        workshop: &mut Workshop,
-    ) -> Option<Repair> {
-        let per_hour = workshop.config.repairs_per_hour;
-        let before = std::mem::take(&mut self.planned);
-        let mut due = None;
-        for repair in &found.repairs {
-            let title = repair.title();
-            let Some(mut said) = before.get(&title).copied() else {
-                self.planned.insert(title, false);
-                continue;
-            };
-            let held = match &repair.waits_for {
-                Some(what) => Err(format!("waits for {what}")),
-                None if !repair.unattended => Err("needs a person: use `muster recover apply`".to_owned()),
-                None => caution::allows(&found.seen, &repair.action, &repair.node)
-                    .and_then(|()| workshop.allows(repair))
-                    .and_then(|()| record.allows(&title, duration::wall_ms_now(), per_hour)),
-            };
-            match held {
-                Ok(()) if due.is_none() => due = Some(repair.clone()),
-                Ok(()) => {}
-                Err(_) if said => {}
-                Err(why) => {
-                    said = true;
-                    show::step(context, "held", &format!("{title}: {why}"));
-                }
-            }
-            self.planned.insert(title, said);
-        }
-        due
     }
 }

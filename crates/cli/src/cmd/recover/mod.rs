@@ -3,6 +3,8 @@
 mod alone;
 mod daemon;
 mod show;
+#[cfg(test)]
+mod simulation;
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal, Write};
@@ -23,6 +25,7 @@ use crate::monitor::health::{Health, health};
 use crate::monitor::observation::Observation;
 use crate::monitor::observe::observe_fully;
 use crate::recover::config::Config;
+use crate::recover::logs;
 use crate::recover::plan::{Repair, config_findings, plan};
 use crate::recover::record::Record;
 use crate::recover::repair::Workshop;
@@ -44,6 +47,13 @@ impl Diagnosis {
         Self { seen, health, repairs }
     }
 
+    async fn check(endpoints: &Endpoints, config: &Config) -> Self {
+        let mut found = Self::new(observe_fully(endpoints).await, config);
+        let causes = logs::causes(&found.health.findings, config).await;
+        found.health.findings.extend(causes);
+        found
+    }
+
     /// Returns the repairs that can be done now.
     fn ready(&self) -> impl Iterator<Item = &Repair> {
         self.repairs.iter().filter(|repair| repair.waits_for.is_none())
@@ -61,7 +71,7 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> CommandRes
         return Err(Failure::usage("--lost is only for `muster recover alone`"));
     }
     if matches!(what, RecoverWhat::Diagnose | RecoverWhat::Plan) {
-        let found = Diagnosis::new(observe_fully(&endpoints).await, &config);
+        let found = Diagnosis::check(&endpoints, &config).await;
         show::diagnosis(context, &found, &config, what == RecoverWhat::Plan)?;
         return Ok(found.health.verdict.exit_code());
     }
@@ -93,7 +103,7 @@ fn name_of(addresses: &[String]) -> String {
 /// Does one repair after another, until each one was tried. A new check plans each repair.
 async fn apply(context: &Context, workshop: &mut Workshop, yes: bool, _lock: Lock) -> CommandResult {
     let (endpoints, config) = (workshop.endpoints.clone(), workshop.config.clone());
-    let look = async || Diagnosis::new(observe_fully(&endpoints).await, &config);
+    let look = async || Diagnosis::check(&endpoints, &config).await;
     let mut found = look().await;
     show::diagnosis(context, &found, &config, true)?;
     let mut record = Record::read(workshop.dir())?;

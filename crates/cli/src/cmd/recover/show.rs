@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::Diagnosis;
 use crate::cmd::Context;
 use crate::exit_code::Failure;
-use crate::monitor::finding::Severity;
+use crate::monitor::finding::{Problem, Severity};
 use crate::monitor::json::FindingJson;
 use crate::monitor::plain::title;
 use crate::out;
@@ -73,7 +73,7 @@ pub(super) fn diagnosis(context: &Context, found: &Diagnosis, config: &Config, p
         if !finding.evidence.is_empty() {
             text.push_str(&format!("    seen    {}\n", finding.evidence));
         }
-        let repaired = repairs.iter().any(|repair| repair.node == finding.about);
+        let repaired = finding.problem == Problem::Down && repairs.iter().any(|repair| repair.node == finding.about);
         if let Some(advice) = by_hand(finding, seen, config).filter(|_| !repaired) {
             text.push_str(&format!("    to do   {}\n", sanitise::line(&advice)));
         }
