@@ -228,6 +228,10 @@ pub(crate) const RECOVER_POLL: Duration = Duration::from_millis(100);
 pub(crate) const RECOVER_STEPS_MAX: usize = 50;
 /// Largest log file of a started command before a new file is begun.
 pub(crate) const RECOVER_LOG_BYTES_MAX: u64 = 1 << 20;
+/// Size from which a process that muster has started moves its log to `NAME.log.old`.
+pub(crate) const LOG_FILE_BYTES_MAX: u64 = 8 << 20;
+/// Time between two checks of that size.
+pub(crate) const LOG_FILE_POLL: Duration = Duration::from_secs(2);
 /// Number of bytes at the end of this log that are read to quote its last lines.
 pub(crate) const RECOVER_LOG_END_BYTES: u64 = 64 << 10;
 

@@ -9,6 +9,7 @@ use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use crate::exit_code::{CommandResult, Failure};
+use crate::log_rotation;
 
 /// Takes the filters of `tracing-subscriber`: `debug`, or `muster_raft=debug,openraft=info`.
 const VARIABLE: &str = "MUSTER_LOG";
@@ -134,6 +135,7 @@ pub(crate) fn begin(
     let begun = tracing_subscriber::registry().with(filter).with(lines).try_init();
     begun.map_err(|error| Failure::usage(format!("cannot start logging: {error}")))?;
     IS_JSON.store(format == LogFormat::Json, Ordering::Relaxed);
+    log_rotation::begin().map_err(|error| Failure::cluster(format!("cannot start to rotate the log: {error}")))?;
     Ok(Logging { _writer: Some(guard), filter: Some(handle), flag })
 }
 

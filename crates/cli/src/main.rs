@@ -6,6 +6,7 @@ mod environment;
 mod exit_code;
 mod host;
 mod limits;
+mod log_rotation;
 mod logging;
 mod monitor;
 mod out;

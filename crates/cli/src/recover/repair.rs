@@ -187,6 +187,7 @@ fn spawn(words: &[String], cwd: Option<&Path>, log: &Path) -> Result<Child, Stri
     if let Some(dir) = cwd.filter(|dir| !dir.as_os_str().is_empty()) {
         command.current_dir(dir);
     }
+    command.env(crate::log_rotation::VARIABLE, std::path::absolute(log).map_err(failed)?);
     command.stderr(output.try_clone().map_err(failed)?).stdout(output);
     command.spawn().map_err(|error| format!("cannot start {program}: {error}"))
 }

@@ -36,6 +36,23 @@ fn cluster_test_reports_repeated_task() {
     cluster.cluster("status").exits(0);
 }
 
+#[test]
+fn full_logs_are_rotated() {
+    const FULL: u64 = 8 << 20;
+    let cluster = Cluster::up("--workers 1 --slots 1");
+    let logs = fs::read_dir(cluster.sandbox.path("cluster/logs")).expect("is there");
+    let logs: Vec<_> = logs.map(|log| log.expect("readable").path()).collect();
+    assert_eq!(logs.len(), 4);
+    for log in &logs {
+        File::options().append(true).open(log).and_then(|file| file.set_len(FULL)).expect("our own file");
+    }
+    for log in &logs {
+        until(|| fs::metadata(log).is_ok_and(|file| file.len() < FULL), || format!("{} stays full", log.display()));
+        assert!(fs::metadata(log.with_extension("log.old")).expect("kept").len() >= FULL);
+    }
+    cluster.cluster("status").exits(0);
+}
+
 /// Returns the first of three consecutive free ports. They are below the ports that `muster cluster up` chooses itself.
 fn base_port() -> u16 {
     let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();

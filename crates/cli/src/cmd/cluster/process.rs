@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::exit_code::{CLUSTER, Failure};
 use crate::limits::{CLUSTER_END_MAX, CLUSTER_KILLED_MAX, CLUSTER_POLL};
-use crate::out;
+use crate::{log_rotation, out};
 
 /// First argument of a process that leaves its terminal and then executes the command in the other arguments.
 pub(crate) const MEMBER: &str = "__cluster-member";
@@ -65,8 +65,9 @@ impl Process {
     ) -> Result<Self, Failure> {
         let failed = |error: std::io::Error| Failure::cluster(format!("cannot start a process: {error}"));
         let program = std::env::current_exe().map_err(failed)?;
-        let log = OpenOptions::new().create(true).append(true).open(log).map_err(failed)?;
         let mut command = Command::new(program);
+        command.env(log_rotation::VARIABLE, std::path::absolute(log).map_err(failed)?);
+        let log = OpenOptions::new().create(true).append(true).open(log).map_err(failed)?;
         command.arg(MEMBER).args(args).current_dir(cwd).stdin(Stdio::null());
         command.env_remove("MUSTER_CLUSTER").env_remove("MUSTER_DATA_DIR").env_remove("MUSTER_COORDINATOR");
         for (name, value) in env {
