@@ -3,10 +3,12 @@
 
 use std::collections::HashSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::SystemTime;
 
@@ -17,9 +19,10 @@ use muster_proto::v1::{
     BackupRecord, CancelRun, ClusterChange, DrainRequest, OpenRun, QuarantineRequest, RestartWorkerRequest, SealRun,
     SetBackupSchedule, SetTenantRequest, SetTokenRequest,
 };
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use tonic::codegen::http;
+use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Status};
 
 use crate::auth::caller::Caller;
@@ -48,35 +51,36 @@ pub struct AuditRow {
 }
 
 /// Identity with which a call was admitted, as text for users.
-#[derive(Clone, Debug)]
-pub(crate) struct Who(pub(crate) String);
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Who(pub(crate) Arc<str>);
 
-/// A call before its reply.
-#[derive(Clone, Hash)]
+/// A call before its reply. Most calls make no line, so texts are made only for a line.
 pub(crate) struct AuditedCall {
-    who: String,
-    from: String,
-    call: String,
-    /// Another node has already recorded the call.
+    who: Option<Who>,
+    uid: Option<u32>,
+    from: Option<SocketAddr>,
+    path: Option<PathAndQuery>,
+    /// Another node has forwarded the call, and has recorded it unless it is a stream.
     passed_on: bool,
 }
 
 impl AuditedCall {
     pub(crate) fn of<B>(request: &http::Request<B>, was_forwarded: bool) -> Self {
-        let call = request.uri().path().trim_start_matches("/muster.v1.");
-        Self::new(call, request.headers(), request.extensions(), was_forwarded)
+        Self::new(request.uri().path_and_query().cloned(), request.headers(), request.extensions(), was_forwarded)
     }
 
     /// Describes a stream of tasks. The leader records it, because a forwarding node does not read its messages.
     pub(crate) fn of_add_stream<T>(request: &tonic::Request<T>, was_forwarded: bool) -> Self {
-        let mut call = Self::new("Runs/AddStream", request.metadata().as_ref(), request.extensions(), was_forwarded);
-        if call.passed_on {
-            call.from.push_str(" (forwarded)");
-        }
-        call
+        let path = PathAndQuery::from_static("/muster.v1.Runs/AddStream");
+        Self::new(Some(path), request.metadata().as_ref(), request.extensions(), was_forwarded)
     }
 
-    fn new(call: &str, headers: &http::HeaderMap, extensions: &http::Extensions, was_forwarded: bool) -> Self {
+    fn new(
+        path: Option<PathAndQuery>,
+        headers: &http::HeaderMap,
+        extensions: &http::Extensions,
+        was_forwarded: bool,
+    ) -> Self {
         let caller = extensions.get::<Caller>();
         let by_node = caller.is_some_and(|caller| match &caller.certificate {
             Some(holder) => holder.role == CertificateRole::Node,
@@ -86,13 +90,25 @@ impl AuditedCall {
         let passed_on = was_forwarded && by_node;
         // The user of a forwarded connection is that of the other node.
         let uid = caller.and_then(|caller| caller.uid).filter(|_| !passed_on);
-        let who = match (extensions.get::<Who>(), uid) {
-            (Some(who), _) => who.0.clone(),
+        Self { who: extensions.get().cloned(), uid, from: caller.and_then(|caller| caller.address), path, passed_on }
+    }
+
+    fn method(&self) -> &str {
+        let path = self.path.as_ref().map_or("", PathAndQuery::path);
+        path.strip_prefix("/muster.v1.").unwrap_or(path)
+    }
+
+    fn who(&self) -> String {
+        match (&self.who, self.uid) {
+            (Some(who), _) => who.0.to_string(),
             (None, Some(uid)) => format!("local user {uid}"),
             (None, None) => "anybody".to_owned(),
-        };
-        let from = caller.and_then(|caller| caller.address).map(|address| address.to_string()).unwrap_or_default();
-        Self { who, from, call: call.to_owned(), passed_on }
+        }
+    }
+
+    fn address(&self) -> String {
+        let address = self.from.map(|address| address.to_string()).unwrap_or_default();
+        if self.passed_on { address + " (forwarded)" } else { address }
     }
 }
 
@@ -151,7 +167,8 @@ pub struct Audit {
     node: String,
     rows: SyncSender<(usize, AuditRow)>,
     /// Hashes of the additions that were recorded lately.
-    additions: Mutex<HashSet<u64>>,
+    additions: RwLock<HashSet<u64>>,
+    hasher: RandomState,
 }
 
 impl Audit {
@@ -168,15 +185,18 @@ impl Audit {
         let trails = [done?, refused?];
         let (rows, written) = sync_channel(AUDIT_ROWS_WAITING_MAX);
         std::thread::Builder::new().name("audit".into()).spawn(move || write(trails, &written))?;
-        Ok(Self { node: node.to_owned(), rows, additions: Mutex::default() })
+        Ok(Self { node: node.to_owned(), rows, additions: RwLock::default(), hasher: RandomState::new() })
     }
 
     /// Records a call that was answered. `message` is the request as received.
-    pub(crate) fn answered(&self, asked: AuditedCall, message: &[u8], answer: &http::HeaderMap) {
-        let Some(about) = about(&asked.call, message).filter(|_| !asked.passed_on) else { return };
+    pub(crate) fn answered(&self, asked: &AuditedCall, message: &[u8], answer: &http::HeaderMap) {
+        if asked.passed_on {
+            return;
+        }
+        let Some(about) = about(asked.method(), message) else { return };
         let refused = Status::from_header_map(answer).filter(|status| status.code() != Code::Ok);
-        match asked.call.as_str() {
-            "Runs/Add" => self.added(&asked, about, refused.as_ref()),
+        match asked.method() {
+            "Runs/Add" => self.added(asked, about, refused.as_ref()),
             _ => self.record(asked, about, refused.as_ref()),
         }
     }
@@ -184,30 +204,34 @@ impl Audit {
     /// Records that tasks were added, once for each connection, run and kind of answer. A line for each chunk would
     /// push all other changes out of the trail.
     pub(crate) fn added(&self, asked: &AuditedCall, run_id: String, refused: Option<&Status>) {
-        let mut additions = self.additions.lock();
+        let key = self.hasher.hash_one((&asked.who, asked.from, asked.method(), &run_id, refused.map(Status::code)));
+        // Repeated additions must not wait for each other.
+        if self.additions.read().contains(&key) {
+            return;
+        }
+        let mut additions = self.additions.write();
         if additions.len() >= AUDIT_ADDITIONS_MAX {
             additions.clear();
         }
-        let key = additions.hasher().hash_one((asked, &run_id, refused.map(Status::code)));
         if additions.insert(key) {
-            self.record(asked.clone(), run_id, refused);
+            self.record(asked, run_id, refused);
         }
     }
 
-    fn record(&self, asked: AuditedCall, about: String, refused: Option<&Status>) {
+    fn record(&self, asked: &AuditedCall, about: String, refused: Option<&Status>) {
         let is_refused = refused.is_some_and(|status| status.code() == Code::PermissionDenied);
         let answer = refused.map_or_else(|| "done".to_owned(), |status| status.message().to_owned());
         self.put(usize::from(is_refused), asked, about, answer);
     }
 
     /// Records a caller that was refused.
-    pub(crate) fn refused(&self, asked: AuditedCall, why: &Status) {
+    pub(crate) fn refused(&self, asked: &AuditedCall, why: &Status) {
         self.put(1, asked, String::new(), why.message().to_owned());
     }
 
-    fn put(&self, trail: usize, asked: AuditedCall, about: String, answer: String) {
+    fn put(&self, trail: usize, asked: &AuditedCall, about: String, answer: String) {
         let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-        let AuditedCall { who, from, call, .. } = asked;
+        let (who, from, call) = (asked.who(), asked.address(), asked.method().to_owned());
         let row = AuditRow { time, node: self.node.clone(), who, from, call, about, answer };
         if let Err(lost) = self.rows.try_send((trail, row)) {
             tracing::error!(%lost, "lost a line of the audit trail: the disk is too slow");
@@ -319,11 +343,11 @@ mod tests {
     #[test]
     fn chunks_of_one_run_make_one_line() {
         let (rows, written) = sync_channel(10);
-        let audit = Audit { node: "n1".into(), rows, additions: Mutex::default() };
+        let audit = Audit { node: "n1".into(), rows, additions: RwLock::default(), hasher: RandomState::new() };
         let request = http::Request::post("/muster.v1.Runs/Add").body(()).unwrap();
         for (run, seq) in [("day", 0), ("night", 0), ("day", 1)] {
             let chunk = muster_proto::v1::AddTasks { run_id: run.into(), seq, tasks: vec![Default::default()] };
-            audit.answered(AuditedCall::of(&request, false), &chunk.encode_to_vec(), &http::HeaderMap::new());
+            audit.answered(&AuditedCall::of(&request, false), &chunk.encode_to_vec(), &http::HeaderMap::new());
         }
         assert_eq!(written.try_iter().map(|(_, row)| row.about).collect::<Vec<_>>(), ["day", "night"]);
     }

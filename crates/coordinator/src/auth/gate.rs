@@ -14,7 +14,7 @@ pub(crate) fn admit<B>(shared: &Shared, request: &mut http::Request<B>, needed: 
     let admitted = check(shared, request, needed);
     match (&admitted, &shared.config.audit) {
         (Ok(()), _) => request.extensions().get().into_iter().for_each(Caller::set_admitted),
-        (Err(refused), Some(audit)) => audit.refused(AuditedCall::of(request, false), refused),
+        (Err(refused), Some(audit)) => audit.refused(&AuditedCall::of(request, false), refused),
         (Err(_), None) => {}
     }
     admitted

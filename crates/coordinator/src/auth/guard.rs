@@ -71,8 +71,12 @@ impl Guard {
         let by_itself = vouched.is_none() && !request.headers().contains_key(AUTHORIZATION);
         // Only the listener sets this value. A connection without it has no known caller.
         let caller = request.extensions().get::<Caller>().cloned().unwrap_or_default();
-        let is_node = caller.certificate.as_ref().is_some_and(|holder| holder.role == CertificateRole::Node);
-        if is_node && by_itself && methods::find(&path).is_some_and(|method| method.of_nodes) {
+        let node = caller.certificate.as_ref().filter(|holder| holder.role == CertificateRole::Node);
+        if let Some(node) = node
+            && by_itself
+            && methods::find(&path).is_some_and(|method| method.of_nodes)
+        {
+            request.extensions_mut().insert(Who(format!("the certificate of {node}").into()));
             return Ok(());
         }
         let (who, role, tenant) = match request.headers().get(AUTHORIZATION) {
@@ -87,7 +91,7 @@ impl Guard {
                 (who, role, role.map(|role| Tenant::certified(holder, role)))
             }
         };
-        request.extensions_mut().insert(Who(who.clone()));
+        request.extensions_mut().insert(Who(who.as_str().into()));
         match role {
             Some(role) if role.includes(needed) => {
                 tenant.map(|tenant| request.extensions_mut().insert(tenant));
@@ -282,6 +286,13 @@ mod tests {
             let nobody = Call { certificate: None, token: None, vouched: Some("client/c") };
             assert_eq!(admit(&guard, method, &nobody).0, Err(tonic::Code::Unauthenticated), "{method}");
         }
+    }
+
+    #[test]
+    fn own_call_of_a_node_names_it() {
+        let call = Call { certificate: certificate(CertificateRole::Node), token: None, vouched: None };
+        let (_, request) = admit(&Guard::default(), "/muster.v1.Backups/Take", &call);
+        assert_eq!(&*request.extensions().get::<Who>().unwrap().0, "the certificate of node/x");
     }
 
     #[test]

@@ -137,7 +137,7 @@ impl Services {
         let audited = self.shared.config.audit.as_ref().map(|audit| (audit, AuditedCall::of(&request, false)));
         let response = self.answer_here(request).await;
         if let Some((audit, asked)) = audited {
-            audit.answered(asked, &[], response.headers());
+            audit.answered(&asked, &[], response.headers());
         }
         response
     }
@@ -168,7 +168,7 @@ impl Services {
         };
         let response = self.ask_until_answered(&request, route, was_forwarded).await;
         if let Some((audit, asked)) = audited {
-            audit.answered(asked, request.message(), response.headers());
+            audit.answered(&asked, request.message(), response.headers());
         }
         response
     }
