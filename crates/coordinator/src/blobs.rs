@@ -4,6 +4,7 @@
 //! | where | what |
 //! |---|---|
 //! | [`store`] | the blobs of this node: files, how much room they take, when they were last asked for |
+//! | [`shares`] | how much of the room each tenant has filled |
 //! | [`stream`] | a blob as messages: read from a file, written into one |
 //! | [`copies`] | the other nodes: as many copies as a majority has, and getting what this node lacks |
 //! | [`maintenance`] | copies that are missing, and what nothing refers to any more |
@@ -17,5 +18,6 @@ pub(crate) mod copies;
 pub(crate) mod fetch;
 pub(crate) mod maintenance;
 pub(crate) mod service;
+mod shares;
 pub(crate) mod store;
 mod stream;

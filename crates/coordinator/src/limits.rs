@@ -160,6 +160,10 @@ pub const SHUTDOWN_MS_MAX: u64 = 2_000;
 pub const BLOBS_BYTES_MAX: u64 = 64 << 30;
 /// Maximum number of blobs on a node. Further ones are refused.
 pub const BLOBS_MAX: usize = 1_000_000;
+/// Part of the room for blobs that any tenant may fill, in percent.
+pub const BLOBS_OPEN_PERCENT: u64 = 75;
+/// Part of the room for blobs that one tenant may hold to upload beyond that, in percent.
+pub const BLOBS_OF_TENANT_PERCENT: u64 = 10;
 /// Interval between checks for missing and unneeded blobs, in milliseconds.
 pub const BLOBS_TENDED_MS: u64 = 60_000;
 /// Time between two checks whether a scheduled backup is due.

@@ -9,6 +9,7 @@ use muster_coordinator::Guard;
 use muster_identity::{Expiry, Role, TokenFile};
 use muster_proto::Message;
 use muster_proto::v1::*;
+use sha2::{Digest, Sha256};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
@@ -25,7 +26,8 @@ async fn ask<A: Message + Default + 'static>(
     grpc.ready().await.expect("it serves");
     let mut request = Request::new(message);
     request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().expect("printable"));
-    let path: PathAndQuery = format!("/muster.v1.Runs/{call}").parse().expect("a path");
+    let service = if call == "Put" { "Blobs" } else { "Runs" };
+    let path: PathAndQuery = format!("/muster.v1.{service}/{call}").parse().expect("a path");
     if ["Watch", "Output", "AddStream"].contains(&call) {
         let mut stream = grpc.server_streaming(request, path, ProstCodec::default()).await?.into_inner();
         return stream.message().await.map(Option::unwrap_or_default);
@@ -97,4 +99,32 @@ async fn role_access_matches_the_manual() {
             assert_eq!(listed, *seen, "{about}: the list");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_tenant_cannot_fill_the_blob_store() {
+    let dir = temporary();
+    let file = TokenFile::at(dir.path().join("tokens"));
+    let [greedy, other] =
+        ["greedy", "other"].map(|name| file.create(Some(name), Role::Submit, Expiry::Never).expect("writable").0);
+    let guard = Some(Arc::new(Guard::new(Some(file))));
+    let host = Host::with(MemConsensus::new(), Arc::default(), temporary(), |config| {
+        (config.guard, config.blobs_bytes_max) = (guard, 1_000)
+    })
+    .await;
+    let channel = host.dialer().channel().await.expect("it serves");
+    let put = async |token: &str, byte: u8| {
+        let data = vec![byte; 50];
+        let digest = Sha256::digest(&data).to_vec().into();
+        // A client cannot pass its upload off as that of another tenant.
+        let chunk =
+            BlobChunk { digest, bytes: 50, data: data.into(), here: true, upload: true, tenant: "other".into() };
+        ask::<()>(&channel, token, "Put", chunk).await
+    };
+    for byte in 0..15 {
+        put(&greedy, byte).await.expect("three quarters are open to all");
+    }
+    let refused = put(&greedy, 15).await.expect_err("the rest is for others");
+    assert!(refused.code() == Code::ResourceExhausted && refused.message().contains("\"greedy\""), "{refused}");
+    put(&other, 15).await.expect("it holds little");
 }

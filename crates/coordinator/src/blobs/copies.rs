@@ -46,7 +46,7 @@ impl Blobs {
     }
 
     /// Copies blobs of this node until a majority has them. Returns the number of copies. Unfinished copies then
-    /// continue and hold `permit`.
+    /// continue and hold `permit`. Other nodes count the blobs for `tenant`.
     ///
     /// # Errors
     /// `Unavailable` if there are too few copies, with the error of each failed node.
@@ -54,6 +54,7 @@ impl Blobs {
         self: &Arc<Self>,
         digests: &[BlobDigest],
         permit: Option<Arc<OwnedSemaphorePermit>>,
+        tenant: Option<String>,
     ) -> Result<u32, Status> {
         let Voters { own, others, needed } = self.voters();
         // The blobs must be on this node. This check also counts as a use, so they are not removed meanwhile.
@@ -67,11 +68,13 @@ impl Blobs {
         }
         // Only uploads of clients hold a permit.
         let upload = permit.is_some();
+        let head = BlobChunk { here: true, upload, tenant: tenant.unwrap_or_default(), ..BlobChunk::default() };
         for member in others {
+            let head = head.clone();
             let (blobs, digests, sender, permit) = (Arc::clone(self), digests.to_vec(), sender.clone(), permit.clone());
             tokio::spawn(async move {
                 let limit = Duration::from_millis(BLOB_COPY_MS_MAX);
-                let copied = tokio::time::timeout(limit, blobs.push(&member, digests, upload)).await;
+                let copied = tokio::time::timeout(limit, blobs.push(&member, digests, head)).await;
                 let copied = copied.unwrap_or_else(|_| Err(format!("it took more than {BLOB_COPY_MS_MAX} ms")));
                 drop(permit);
                 // If the receiver is gone, enough other nodes were faster.
@@ -238,13 +241,12 @@ impl Blobs {
         }
     }
 
-    async fn push(&self, member: &Member, digests: Vec<BlobDigest>, upload: bool) -> Result<(), String> {
+    async fn push(&self, member: &Member, digests: Vec<BlobDigest>, head: BlobChunk) -> Result<(), String> {
         let missing = self.ask_missing(member, &digests).await?;
         if missing.is_empty() {
             return Ok(());
         }
         let mut client = self.client(member)?;
-        let head = BlobChunk { here: true, upload, ..BlobChunk::default() };
         // The receiving node refuses an incomplete copy. The reason is logged here.
         let chunks = outgoing(&self.store, missing, head).filter_map(|chunk| async {
             chunk.map_err(|status| tracing::error!(why = status.message(), "cannot copy a blob")).ok()

@@ -64,20 +64,22 @@ impl blobs_server::Blobs for BlobsService {
         self.shared.check_open()?;
         let mut permit = None;
         // A node that calls on its own behalf has no tenant.
-        let is_client = request.extensions().get::<Tenant>().is_some();
+        let tenant = request.extensions().get::<Tenant>().map(|tenant| tenant.name.clone());
         let may_begin = |first: &BlobChunk| {
-            let is_copy = first.here && !is_client;
+            let is_copy = first.here && tenant.is_none();
             let places = if is_copy { &self.copies } else { &self.uploads };
             let taken = Arc::clone(places).try_acquire_owned();
             let full = |_| self.shared.admission.full(format_args!("{BLOB_UPLOADS_MAX} uploads are under way"));
             permit = Some(Arc::new(taken.map_err(full)?));
             let acknowledged = is_copy && !first.upload;
-            Ok(if acknowledged { Claim::Acknowledged } else { Claim::Upload(Arc::clone(&self.shared)) })
+            let uploader = if is_copy { Some(first.tenant.as_str()) } else { tenant.as_deref() };
+            let uploader = uploader.filter(|name| !name.is_empty()).map(Arc::from);
+            Ok(if acknowledged { Claim::Acknowledged } else { Claim::Upload(Arc::clone(&self.shared), uploader) })
         };
         let received = receive(&self.shared.blobs.store, request.into_inner(), may_begin).await?;
         let copies = match received.here || received.digests.is_empty() {
             true => 1,
-            false => self.shared.blobs.spread(&received.digests, permit).await?,
+            false => self.shared.blobs.spread(&received.digests, permit, tenant).await?,
         };
         let blobs = u32::try_from(received.digests.len()).unwrap_or(u32::MAX);
         Ok(Response::new(PutBlobsReply { blobs, copies }))

@@ -20,7 +20,8 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use crate::limits::{BLOB_WRITERS_MAX, BLOBS_MAX};
+use super::shares::{Shares, Usage};
+use crate::limits::{BLOB_WRITERS_MAX, BLOBS_MAX, BLOBS_OF_TENANT_PERCENT};
 
 /// Why this node cannot provide a blob.
 #[derive(Debug, thiserror::Error)]
@@ -51,6 +52,7 @@ struct Index {
     bytes: u64,
     /// Bytes reserved for incoming blobs.
     reserved: u64,
+    shares: Shares,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -75,12 +77,43 @@ pub(crate) struct Removed {
 pub(crate) struct Reservation {
     store: Arc<BlobStore>,
     bytes: u64,
+    /// The uploading tenant, and its incoming blobs.
+    upload: Option<(Arc<str>, Vec<BlobDigest>)>,
+}
+
+impl Reservation {
+    /// Counts the space for a tenant. Those of the blobs that get stored count until they are removed. Blocks.
+    ///
+    /// # Errors
+    /// `QuotaExceeded` if the rest of the store is kept for other tenants.
+    pub(super) fn charge(&mut self, tenant: &Arc<str>, digests: Vec<BlobDigest>) -> io::Result<()> {
+        let is_over = self.store.with_index(|index| {
+            let blobs = digests.len() as u64;
+            index.shares.add(tenant, Usage { blobs, bytes: self.bytes });
+            self.upload = Some((Arc::clone(tenant), digests));
+            let taken = Usage { blobs: index.blobs.len() as u64 + blobs, bytes: index.bytes + index.reserved };
+            index.shares.is_over(tenant, taken, Usage { blobs: BLOBS_MAX as u64, bytes: self.store.bytes_max })
+        })?;
+        if is_over {
+            let text = format!(
+                "the room for blobs is nearly full, and tenant {tenant:?} would hold more than \
+                 {BLOBS_OF_TENANT_PERCENT} % of it: delete unused files with `muster gc`"
+            );
+            return Err(io::Error::new(io::ErrorKind::QuotaExceeded, text));
+        }
+        Ok(())
+    }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
         if let Some(index) = self.store.index.lock().as_mut() {
             index.reserved = index.reserved.saturating_sub(self.bytes);
+            let Some((tenant, digests)) = &self.upload else { return };
+            index.shares.subtract(tenant, Usage { blobs: digests.len() as u64, bytes: self.bytes });
+            for (digest, stored) in digests.iter().filter_map(|digest| index.blobs.get_key_value(digest)) {
+                index.shares.assign(tenant, *digest, stored.bytes);
+            }
         }
     }
 }
@@ -125,7 +158,7 @@ impl BlobStore {
             index.reserved += bytes;
             Ok(())
         })??;
-        Ok(Reservation { store: Arc::clone(self), bytes })
+        Ok(Reservation { store: Arc::clone(self), bytes, upload: None })
     }
 
     /// Returns the number of reserved bytes. Some of them may be on the disk already. Blocks.
@@ -393,6 +426,7 @@ impl Index {
     }
 
     fn forget(&mut self, digest: &BlobDigest) {
+        self.shares.forget(digest);
         self.bytes -= self.blobs.remove(digest).map_or(0, |kept| kept.bytes);
     }
 }

@@ -22,15 +22,18 @@ use crate::shared::Shared;
 pub(super) enum Claim {
     /// Acknowledged data needs the blob. It may use the reserved disk space.
     Acknowledged,
-    /// A client uploads the blob, to this node or to another one.
-    Upload(Arc<Shared>),
+    /// A client uploads the blob, to this node or to another one. It has a tenant if callers are authenticated.
+    Upload(Arc<Shared>, Option<Arc<str>>),
 }
 
 impl Claim {
-    /// Reserves this many bytes. Blocks.
-    fn room(&self, store: &Arc<BlobStore>, bytes: u64) -> Result<Reservation, Status> {
-        let room = store.reserve(bytes).map_err(|error| refused(&error))?;
-        if let Self::Upload(shared) = self {
+    /// Reserves this many bytes for the blobs. Blocks.
+    fn room(&self, store: &Arc<BlobStore>, digests: Vec<BlobDigest>, bytes: u64) -> Result<Reservation, Status> {
+        let mut room = store.reserve(bytes).map_err(|error| refused(&error))?;
+        if let Self::Upload(shared, tenant) = self {
+            if let Some(tenant) = tenant {
+                room.charge(tenant, digests).map_err(|error| refused(&error))?;
+            }
             let promised = store.promised().map_err(|error| refused(&error))?;
             shared.admission.admit_upload(shared.config.gauges.disk(), promised)?;
         }
@@ -173,7 +176,7 @@ impl Batch {
         }
         let (store, claim) = (Arc::clone(store), claim.clone());
         let writing = tokio::task::spawn_blocking(move || {
-            let _room = claim.room(&store, bytes as u64)?;
+            let _room = claim.room(&store, blobs.iter().map(|(digest, _)| *digest).collect(), bytes as u64)?;
             store.write_batch(&blobs).map_err(|error| refused(&error))
         });
         match writing.await {
@@ -210,7 +213,7 @@ async fn receive_one(
     let (sender, mut data) = mpsc::channel::<Bytes>(BLOB_CHUNKS_MAX);
     let (keep, claim) = (Arc::clone(store), claim.clone());
     let writing = tokio::task::spawn_blocking(move || {
-        let _room = claim.room(&keep, bytes)?;
+        let _room = claim.room(&keep, vec![digest], bytes)?;
         let written = keep.write(Some(digest), |file| {
             let mut left = bytes;
             while left > 0 {

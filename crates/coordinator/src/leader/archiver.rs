@@ -94,7 +94,7 @@ async fn archive(shared: &Arc<Shared>, run: u64, stop: Arc<AtomicBool>) -> Resul
     let written = written.await.map_err(|error| format!("a bug in muster interrupted the write: {error}"))?;
     let Some(digest) = written? else { return Ok(None) };
     let mut told = false;
-    while let Err(status) = shared.blobs.spread(&[digest], None).await {
+    while let Err(status) = shared.blobs.spread(&[digest], None, None).await {
         let goes_on = !stop.load(Ordering::Relaxed) && shared.leadership().borrow().is_leader;
         if !goes_on || shared.end().is_some() {
             return Ok(None);
