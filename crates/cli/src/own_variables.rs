@@ -9,7 +9,7 @@ use muster_input::setting;
 use crate::exit_code::Failure;
 
 /// Names of all variables that are settings. Muster sets other variables with similar names for the tests that it runs.
-const NAMES: [&str; 24] = [
+const NAMES: [&str; 25] = [
     "MUSTER_ADVERTISE",
     "MUSTER_ALLOW_HOST",
     "MUSTER_BACKUP_STORE",
@@ -27,6 +27,7 @@ const NAMES: [&str; 24] = [
     "MUSTER_MEMORY_LIMIT",
     "MUSTER_NODE_ID",
     "MUSTER_PEERS",
+    "MUSTER_SECRETS_KEY",
     "MUSTER_SLOTS",
     "MUSTER_TLS_CA",
     "MUSTER_TLS_CERT",
@@ -62,7 +63,8 @@ fn meant(value: &OsStr) -> Result<Option<OsString>, String> {
     Ok(Some(trimmed.to_owned()))
 }
 
-fn set(name: &str, value: Option<&OsStr>) {
+/// Changes a variable of this process. Call it only before the first thread starts.
+pub(crate) fn set(name: &str, value: Option<&OsStr>) {
     #[expect(unsafe_code, clippy::disallowed_methods, reason = "the parser of the command line reads them itself")]
     // SAFETY: this function is called first, while the process has only one thread.
     unsafe {

@@ -1,6 +1,8 @@
 //! A cluster that authenticates its callers: real coordinators, a real worker and clients over TLS, and every kind of
 //! caller that is refused.
 
+#[path = "identity/secrets.rs"]
+mod secrets;
 mod support;
 
 use std::io::{Read, Write};

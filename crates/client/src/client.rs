@@ -215,8 +215,18 @@ impl Client {
         reason: &str,
     ) -> Result<QuarantineReply, ClientError> {
         let asked = format!("{} worker {worker}", if quarantined { "quarantine" } else { "release" });
-        let request = QuarantineRequest { worker: worker.to_owned(), quarantined, reason: reason.to_owned() };
+        let request =
+            QuarantineRequest { worker: worker.to_owned(), quarantined, reason: reason.to_owned(), free_name: false };
         self.done(self.stub.clone().quarantine(request).await, &asked)
+    }
+
+    /// Ends a worker's quarantine, and lets workers without a certificate use its name.
+    ///
+    /// # Errors
+    /// When the worker is connected with its certificate.
+    pub async fn free_worker_name(&self, worker: &str) -> Result<QuarantineReply, ClientError> {
+        let request = QuarantineRequest { worker: worker.to_owned(), free_name: true, ..Default::default() };
+        self.done(self.stub.clone().quarantine(request).await, &format!("free the name {worker}"))
     }
 
     /// Returns the tenants that share the workers, with their shares.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use muster_core::leader::Timing;
 use muster_core::limits::{HEARTBEAT_MS, LEASE_TTL_MS, RECONNECT_GRACE_MS};
-use muster_identity::Tls;
+use muster_identity::{SecretsKey, Tls};
 use muster_proto::layout::DataDir;
 use muster_proto::v1::{AttemptReport, ProcessIdentity, RestartAnswer, RestartOrder};
 use muster_raft::{Disk, RealDisk};
@@ -46,6 +46,8 @@ pub struct Config {
     pub allowed_hosts: Vec<String>,
     /// Certificate and key with which the node identifies itself.
     pub tls: Option<Arc<Tls>>,
+    /// Key that encrypts the environment of new runs.
+    pub secrets_key: Option<Arc<SecretsKey>>,
     /// Audit trail that records changes and their callers.
     pub audit: Option<Arc<Audit>>,
     /// Store for the scheduled backups that this node makes.
@@ -81,6 +83,7 @@ impl Config {
             guard: None,
             allowed_hosts: Vec::new(),
             tls: None,
+            secrets_key: None,
             audit: None,
             backup_store: None,
             restarts: None,

@@ -58,8 +58,10 @@ pub(crate) struct MainLoop {
     taking_over: Option<TakeOver>,
     /// Tasks that no worker can run. Clients that watch their runs have been told.
     stranded: BTreeSet<Stranded>,
-    /// Time of the last attempt to hand over leadership for lack of space.
+    /// Time of the last attempt to hand over leadership.
     handed_over_at: Option<Instant>,
+    /// True once the log says that this node lacks the secrets key.
+    lacks_key: bool,
     /// Index of this node's last proposal that was applied.
     applied_index: u64,
     wall: SteadyWall,
@@ -80,6 +82,7 @@ impl MainLoop {
             taking_over: None,
             stranded: BTreeSet::new(),
             handed_over_at: None,
+            lacks_key: false,
             applied_index: 0,
             wall: SteadyWall::default(),
             closing_until: None,

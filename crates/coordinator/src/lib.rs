@@ -11,6 +11,7 @@
 //! | [`archive`] | files of finished runs |
 //! | [`blobs`] | data outside the log, on a majority of the nodes |
 //! | [`backups`] | backups for clients, and by schedule |
+//! | [`secrets`] | encryption of the environment of runs |
 //! | [`comparison`] | the check that all nodes have the same state |
 //! | [`pages`] | `/metrics`, `/livez`, `/readyz` |
 //! | [`web`] | the HTTP API and the web page |
@@ -37,6 +38,7 @@ mod output;
 mod pages;
 pub mod query;
 mod roster;
+mod secrets;
 mod shared;
 mod watch;
 mod web;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use muster_core::{Reply, State};
+use muster_identity::SecretsKey;
 use muster_proto::v1::Token;
 use muster_proto::v1::command::Kind;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -25,6 +26,7 @@ use crate::net::retryable;
 use crate::pages::counters::Counters;
 use crate::query::{Answer, QueryError};
 use crate::roster::Roster;
+use crate::secrets::Encryption;
 use crate::watch::running::RunningTable;
 use crate::watch::signals::Signals;
 
@@ -107,6 +109,22 @@ impl Shared {
     /// Reads the applied state. The reader must return quickly.
     pub(crate) fn read<R>(&self, reader: impl FnOnce(&State) -> R) -> R {
         self.consensus.read(reader)
+    }
+
+    pub(crate) fn encryption(&self) -> Encryption<'_> {
+        Encryption { node: &self.node, key: self.config.secrets_key.as_deref() }
+    }
+
+    /// Returns the key for a submission to this run. Only a leader knows for certain if it needs one.
+    pub(crate) fn key_for(&self, run_id: &str) -> Result<Option<&SecretsKey>, Status> {
+        self.check_leads()?;
+        self.read(|state| self.encryption().key_for(state, run_id)).map_err(|why| {
+            match self.consensus.members().len() {
+                0 | 1 => Status::failed_precondition(why),
+                // This node is about to hand over.
+                _ => retryable(Status::unavailable(why)),
+            }
+        })
     }
 
     /// Fails with the reason if the main loop has ended or is stuck.

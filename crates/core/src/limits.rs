@@ -30,6 +30,8 @@ pub const TASK_ATTEMPTS_KEPT_MAX: usize = 32;
 pub const SESSIONS_MAX: usize = 10_000;
 /// Workers that are drained by name, connected or not.
 pub const WORKERS_DRAINED_MAX: usize = 10_000;
+/// Reserved names of disconnected workers with a certificate. The oldest is freed first.
+pub const RESERVED_NAMES_MAX: usize = 10_000;
 /// Leases one session may hold.
 pub const SESSION_LEASES_MAX: u32 = 4_096;
 /// Grants in one plan.

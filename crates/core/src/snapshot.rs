@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use muster_proto::v1::snapshot_record::Kind;
 use muster_proto::v1::{
-    CircuitState, GroupPin, KeyValue, Resource, SnapshotCircuit, SnapshotHeader, SnapshotPreference, SnapshotRecord,
-    SnapshotRun, SnapshotSession, SnapshotSuspect, SnapshotTask, SnapshotTasks, SnapshotTenant, SnapshotTrailer,
-    TaskSpec, TaskState,
+    CircuitState, GroupPin, KeyValue, ReservedName, Resource, SnapshotCircuit, SnapshotHeader, SnapshotPreference,
+    SnapshotRecord, SnapshotRun, SnapshotSession, SnapshotSuspect, SnapshotTask, SnapshotTasks, SnapshotTenant,
+    SnapshotTrailer, TaskSpec, TaskState,
 };
 use muster_proto::version::SNAPSHOT_FORMAT;
 use muster_proto::{Bytes, Message};
@@ -105,6 +105,7 @@ impl Stored {
     }
 
     fn header(&self) -> SnapshotHeader {
+        let reserved = |(worker, index): (&String, &u64)| ReservedName { worker: worker.clone(), log_index: *index };
         SnapshotHeader {
             format: self.format,
             log_time_us: self.log_time.us(),
@@ -118,6 +119,8 @@ impl Stored {
             tenants: self.tenants.iter().map(|(name, tenant)| tenant_record(name, tenant)).collect(),
             tokens: self.tokens.values().cloned().collect(),
             backups: self.backups.as_deref().cloned(),
+            reserved_names: self.reserved_names.iter().map(reserved).collect(),
+            secrets_key_id: self.secrets_key_id.clone(),
             totals: Some(self.totals.clone()),
         }
     }
@@ -351,6 +354,9 @@ impl Reader {
         let tokens = header.tokens.into_iter().map(|token| (token.sha256.clone(), token));
         self.stored.tokens = Arc::new(tokens.collect());
         self.stored.backups = header.backups.map(Arc::new);
+        let reserved = header.reserved_names.into_iter().map(|name| (name.worker, name.log_index));
+        self.stored.reserved_names = Arc::new(reserved.collect());
+        self.stored.secrets_key_id = Bytes::copy_from_slice(&header.secrets_key_id);
         self.stored.totals = header.totals.unwrap_or_default();
         self.has_header = true;
         self.count(bytes);

@@ -37,7 +37,8 @@ fn begin(name: &str) -> [Kind; 5] {
     (tasks[0].needs, tasks[0].locks) = (labels.clone(), vec![name.into()]);
     tasks[1].group = 1;
     tasks[LAST_TASK as usize].after = vec![0];
-    let worker = RegisterWorker { name: name.into(), slots, leases_max: slots, labels, ..Default::default() };
+    let worker =
+        RegisterWorker { certified: true, name: name.into(), slots, leases_max: slots, labels, ..Default::default() };
     [
         Kind::SetToken(SetToken { name: name.into(), token: Some(token) }),
         Kind::RegisterWorker(Box::new(worker)),
@@ -83,7 +84,7 @@ fn one_week(state: &mut State, week: &str) {
 #[rustfmt::skip]
 fn tables(state: &State) -> Vec<(&'static str, usize, usize)> {
     let Stored {
-        runs, sessions, forgotten, drained, circuits, tenants, tokens, history,
+        runs, sessions, forgotten, drained, circuits, tenants, tokens, history, reserved_names, secrets_key_id: _,
         format: _, log_time: _, applied: _, next_run: _, next_session: _, next_token: _, totals: _, backups: _,
     } = &state.stored;
     let Index {
@@ -96,6 +97,7 @@ fn tables(state: &State) -> Vec<(&'static str, usize, usize)> {
         ("archived", archived.len(), RUN_SUMMARIES_MAX),
         ("forgotten", forgotten.before().len() + forgotten.lately().len(), RUNS_FORGOTTEN_MAX),
         ("drained", drained.len(), WORKERS_DRAINED_MAX),
+        ("reserved_names", reserved_names.len(), RESERVED_NAMES_MAX),
         ("circuits", circuits.len(), CIRCUITS_MAX),
         ("tenants", tenants.len(), TENANTS_KEPT_MAX),
         ("history", history.to_records().map(|shard| shard.entries.len()).sum(), HISTORY_MAX),

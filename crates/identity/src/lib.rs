@@ -7,6 +7,7 @@
 //! | [`issue`] | a certificate authority of one's own, and what it issues |
 //! | [`tls`] | accepting and dialling with the files as they are now |
 //! | [`tokens`] | a file of hashed tokens, and the question whether a token is in it |
+//! | [`secrets`] | the key with which coordinators encrypt the environment of runs |
 //! | [`stamp`] | whether a file has changed |
 //!
 //! rustls, ring and rcgen provide the cryptography. The coordinator decides which call needs which role.
@@ -15,6 +16,7 @@ pub mod issue;
 pub mod limits;
 mod pem;
 pub mod role;
+pub mod secrets;
 pub mod session;
 mod stamp;
 pub mod tls;
@@ -22,6 +24,7 @@ pub mod tokens;
 
 pub use issue::{Authority, IssueError, Wanted};
 pub use role::{CertificateRole, Holder, Role};
+pub use secrets::SecretsKey;
 pub use stamp::is_private;
 pub use tls::{Tls, TlsError, TlsFiles, TlsStream};
 pub use tokens::{Expiry, TokenError, TokenFile, TokenRow};

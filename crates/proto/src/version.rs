@@ -9,9 +9,11 @@
 //! | log entry | 1 | 0.1.0 | first |
 //! | log entry | 2 | 0.1.0 | a report can end its run; how a runner starts its programs; causes, not sentences; tokens |
 //! | log entry | 3 | 0.1.0 | the schedule of backups, and their outcomes |
+//! | log entry | 4 | 0.1.0 | names of certified workers stay reserved; old quarantines make room; encrypted environments |
 //! | snapshot | 1 | 0.1.0 | first |
 //! | snapshot | 2 | 0.1.0 | has that of the newest log entry in it |
 //! | snapshot | 3 | 0.1.0 | the schedule of backups, and the last backup |
+//! | snapshot | 4 | 0.1.0 | reserved names, and the id of the secrets key |
 //! | backup | 1 | 0.1.0 | first |
 //! | archive | 1 | 0.1.0 | first |
 //! | spool | 1 | 0.1.0 | first |
@@ -25,7 +27,7 @@ use crate::v1::command::Kind;
 
 /// Version of [`crate::v1::LogEntry`]. Entries are written in the newest version that all members of the cluster can
 /// read.
-pub const LOG_ENTRY_FORMAT: u32 = 3;
+pub const LOG_ENTRY_FORMAT: u32 = 4;
 /// Version of snapshot files.
 pub const SNAPSHOT_FORMAT: u32 = LOG_ENTRY_FORMAT;
 /// Version of backup files.
@@ -64,5 +66,6 @@ pub fn first_format(command: &Kind) -> u32 {
         | Kind::SetTenant(_) => 1,
         Kind::SetToken(_) | Kind::ForgetRuns(_) => 2,
         Kind::SetBackupSchedule(_) | Kind::RecordBackup(_) => 3,
+        Kind::FreeWorkerName(_) | Kind::ForgetSecretsKey(_) => 4,
     }
 }

@@ -69,6 +69,8 @@ pub(crate) fn command(kind: &Kind) -> String {
         Kind::SetTenant(command) => format!("set_tenant {}: {}", command.tenant, command.weight),
         Kind::SetBackupSchedule(command) => format!("set_backup_schedule {:?}", command.schedule),
         Kind::RecordBackup(command) => format!("record_backup at {}", command.attempt_ms),
+        Kind::FreeWorkerName(command) => format!("free_worker_name {}", command.worker),
+        Kind::ForgetSecretsKey(_) => "forget_secrets_key".to_owned(),
         Kind::AdvanceTime(_) => "advance_time".to_owned(),
     }
 }

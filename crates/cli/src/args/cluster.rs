@@ -62,6 +62,10 @@ pub(crate) struct CoordinatorArgs {
     #[arg(long, value_name = "FILE", env = "MUSTER_TOKENS", hide_env_values = true,
           value_parser = value::path())]
     pub(crate) tokens: Option<PathBuf>,
+    /// Key that encrypts the stored environment of runs; the same for all coordinators
+    #[arg(long, value_name = "FILE", env = "MUSTER_SECRETS_KEY", hide_env_values = true,
+          value_parser = value::path())]
+    pub(crate) secrets_key: Option<PathBuf>,
     /// Further host names for the web pages and the HTTP API, such as that of a load balancer
     #[arg(long, value_name = "NAME,NAME", env = "MUSTER_ALLOW_HOST", hide_env_values = true)]
     pub(crate) allow_host: Vec<String>,
@@ -226,4 +230,6 @@ pub(crate) enum AdminCommand {
     },
     /// Write a snapshot on the leader
     Snapshot,
+    /// Let the coordinators use another --secrets-key, or none
+    ForgetSecretsKey,
 }

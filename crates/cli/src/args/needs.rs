@@ -54,6 +54,9 @@ pub(crate) struct QuarantineArgs {
 Example:
   muster release w3 --cluster ci-1:8080")]
 pub(crate) struct ReleaseArgs {
+    /// Also let workers without a certificate use this name again
+    #[arg(long)]
+    pub(crate) free_name: bool,
     /// Name of the worker
     #[arg(value_name = "WORKER")]
     pub(crate) worker: String,

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use muster_identity::issue::Issued;
-use muster_identity::{Authority, CertificateRole, Holder, IssueError, Wanted};
+use muster_identity::{Authority, CertificateRole, Holder, IssueError, SecretsKey, Wanted};
 
 use super::Context;
 use crate::args::identity::{CertsArgs, CertsCommand};
@@ -17,10 +17,15 @@ pub(crate) fn certs(context: &Context, args: CertsArgs) -> CommandResult {
         CertsCommand::Init { dir } => {
             let dir = dir_or_default(dir)?;
             let made = Authority::init(&dir).map_err(failure)?;
+            let secrets_key = SecretsKey::create_in(&dir).map_err(|error| {
+                Failure::usage(format!("cannot write the secrets key in {}: {error}", dir.display()))
+            })?;
             let text = format!(
                 "Keep the key secret: anyone who has it can impersonate everyone. Next, for each coordinator \
                  and worker:\n  muster certs issue node-1 --role node --host HOST,IP{dir}\n  muster certs issue \
-                 worker-1 --role worker{dir}\n",
+                 worker-1 --role worker{dir}\nTo encrypt the stored environment of runs, give all coordinators:\n  \
+                 --secrets-key {key}\n",
+                key = quote(&secrets_key.to_string_lossy()),
                 dir = format_args!(" --dir {}", quote(&dir.to_string_lossy())),
             );
             tell(context, "authority", &made, &text)

@@ -12,7 +12,7 @@ use std::time::Duration;
 use muster_client::{Access, channel_tcp};
 use muster_coordinator::listen::{Callers, DialTcp, DialTls, accept};
 use muster_coordinator::{Audit, Channels, Config, Coordinator, Guard, ProcessGauges};
-use muster_identity::Tls;
+use muster_identity::{SecretsKey, Tls};
 use muster_raft::{Formation, Leadership, PeerAddress, RaftHandle, RaftOptions, RealDisk};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -61,6 +61,7 @@ pub(super) struct Network {
     pub(super) tls: Option<Arc<Tls>>,
     pub(super) peers: Vec<PeerAddress>,
     guard: Option<Arc<Guard>>,
+    secrets_key: Option<Arc<SecretsKey>>,
 }
 
 impl Network {
@@ -70,7 +71,8 @@ impl Network {
         let peers = peers(args, tls.is_some())?;
         exposure::check(args, &peers, tls.as_deref())?;
         let guard = exposure::guard(args, tls.as_deref())?;
-        Ok(Self { tls, peers, guard })
+        let secrets_key = args.secrets_key.as_deref().map(access::secrets_key).transpose()?;
+        Ok(Self { tls, peers, guard, secrets_key })
     }
 }
 
@@ -80,7 +82,7 @@ async fn serve(
     reload: impl Fn(Option<&Tls>) -> Result<String, Failure>,
 ) -> CommandResult {
     let service = Service::new()?;
-    let Network { tls, peers, guard } = Network::load(args)?;
+    let Network { tls, peers, guard, secrets_key } = Network::load(args)?;
     if args.preflight {
         return reexec::report_ready();
     }
@@ -102,6 +104,7 @@ async fn serve(
     let access = access.map_err(|error| Failure::cluster(error.to_string()))?;
     config.channels = Some(Arc::new(ToNodes(access)));
     config.guard = guard;
+    config.secrets_key = secrets_key;
     config.allowed_hosts = args.allow_host.iter().chain(&args.advertise).cloned().collect();
     config.tls.clone_from(&tls);
     let audit = Audit::open(&args.node_id, &place.data.audit());

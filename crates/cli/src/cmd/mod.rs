@@ -125,6 +125,7 @@ pub(crate) async fn run(cli: Cli) -> CommandResult {
         Command::Undrain(args) => drain::drain(&context, &args.worker, false).await,
         Command::Quarantine(args) => quarantine::quarantine(&context, &args.worker, args.reason.as_deref()).await,
         Command::Tenants(args) => tenants::tenants(&context, &args).await,
+        Command::Release(args) if args.free_name => quarantine::free_name(&context, &args.worker).await,
         Command::Release(args) => quarantine::release(&context, &args.worker).await,
         Command::Status(args) => status::status(&context, &args).await,
         Command::Completions(args) => completions::completions(&args),

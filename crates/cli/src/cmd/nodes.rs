@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use muster_client::ClientError;
 use muster_proto::v1::cluster_change::Kind;
 use muster_proto::v1::{
-    AddNode, ChecksumReply, ClusterChange, NodesReply, RemoveNode, RemovedNode, TakeSnapshot, TransferLeader,
+    AddNode, ChecksumReply, ClusterChange, ForgetSecretsKey, NodesReply, RemoveNode, RemovedNode, TakeSnapshot,
+    TransferLeader,
 };
 use muster_report::node_json::{MemberView, NodeJson};
 
@@ -150,6 +151,7 @@ pub(crate) async fn admin(context: &Context, args: AdminArgs) -> CommandResult {
         AdminCommand::RemoveNode { node, force } => Kind::Remove(RemoveNode { name: node, force }),
         AdminCommand::TransferLeader { node } => Kind::Transfer(TransferLeader { to: node.unwrap_or_default() }),
         AdminCommand::Snapshot => Kind::Snapshot(TakeSnapshot {}),
+        AdminCommand::ForgetSecretsKey => Kind::ForgetSecretsKey(ForgetSecretsKey {}),
     };
     let change = ClusterChange { kind: Some(kind) };
     let done = endpoints.ask(async |client| client.change_cluster(change.clone()).await).await;

@@ -55,3 +55,16 @@ pub(crate) async fn release(context: &Context, worker: &str) -> CommandResult {
     out::put(&text)?;
     Ok(OK)
 }
+
+pub(crate) async fn free_name(context: &Context, worker: &str) -> CommandResult {
+    let reply = Reader::open(&context.place).await?.free_worker_name(worker).await?;
+    if context.json() {
+        let (changed, leased) = (reply.changed || reply.name_freed, reply.leased);
+        out::put_json("release", QuarantineJson { worker, quarantined: false, reason: "", changed, leased })?;
+        return Ok(OK);
+    }
+    let state = if reply.name_freed { "is free again" } else { "was not reserved" };
+    let also = if reply.changed { "; its worker is trusted again" } else { "" };
+    out::put(&format!("the name {} {state}{also}\n", sanitise::line(worker)))?;
+    Ok(OK)
+}

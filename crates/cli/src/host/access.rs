@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use muster_client::Access;
-use muster_identity::{Tls, TlsFiles};
+use muster_identity::{SecretsKey, Tls, TlsFiles};
 use muster_input::text;
 
 use crate::args::identity::AccessArgs;
@@ -58,6 +58,16 @@ pub(crate) fn access(args: &AccessArgs) -> Result<Access, Failure> {
             "tokens are sent over TLS only: add --tls-ca FILE, the authority of the coordinators' certificates, or unset MUSTER_TOKEN",
         )),
     }
+}
+
+/// Reads the file of `--secrets-key`.
+///
+/// # Errors
+/// When the file cannot be used.
+pub(crate) fn secrets_key(path: &Path) -> Result<Arc<SecretsKey>, Failure> {
+    SecretsKey::load(path)
+        .map(Arc::new)
+        .map_err(|error| Failure::usage(format!("--secrets-key {}: {error}", path.display())))
 }
 
 fn read_token(path: &Path) -> Result<String, String> {

@@ -200,6 +200,15 @@ impl Reader {
         self.ask(async |client| client.quarantine(worker, quarantined, reason).await, nobody).await
     }
 
+    /// Releases a worker, and lets workers without a certificate use its name.
+    ///
+    /// # Errors
+    /// When the worker is connected with its certificate, or there is no answer.
+    pub(crate) async fn free_worker_name(&mut self, worker: &str) -> Result<QuarantineReply, Failure> {
+        let nobody = |_: &Offline| Err(Failure::usage("no workers: no process hosts this project now"));
+        self.ask(async |client| client.free_worker_name(worker).await, nobody).await
+    }
+
     /// Returns the tenants that share the workers, and their shares.
     ///
     /// # Errors

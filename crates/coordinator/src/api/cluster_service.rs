@@ -39,7 +39,20 @@ impl Cluster for ClusterService {
 
     async fn change(&self, request: Request<Change>) -> Result<Response<ClusterChangeReply>, Status> {
         self.shared.check_leads()?;
-        let change = understood(request.into_inner())?;
+        let change = match request.into_inner().kind {
+            Some(Wanted::Add(add)) => ClusterChange::Add { address: add.address },
+            Some(Wanted::Remove(remove)) => ClusterChange::Remove { name: remove.name, force: remove.force },
+            Some(Wanted::Transfer(transfer)) => {
+                ClusterChange::Transfer { to: Some(transfer.to).filter(|to| !to.is_empty()) }
+            }
+            Some(Wanted::Snapshot(_)) => ClusterChange::Snapshot,
+            Some(Wanted::ForgetSecretsKey(command)) => {
+                self.shared.propose(Kind::ForgetSecretsKey(command)).await?;
+                let done = "forgot the secrets key: the next run uses the leader's key, if it has one".to_owned();
+                return Ok(Response::new(ClusterChangeReply { done }));
+            }
+            None => return Err(Status::unimplemented("this muster is too old for this cluster change: upgrade it")),
+        };
         tracing::info!(?change, "cluster change requested");
         self.shared.roster.note_members(self.shared.consensus.as_ref(), self.shared.config.clock.as_ref());
         match self.shared.consensus.change(change).await {
@@ -86,18 +99,6 @@ impl Cluster for ClusterService {
         let checksum = checksum.map_err(|error| Status::internal(format!("cannot compute the checksum: {error}")))?;
         Ok(Response::new(ChecksumReply { node, applied_index, checksum: format!("{checksum:032x}") }))
     }
-}
-
-fn understood(change: Change) -> Result<ClusterChange, Status> {
-    Ok(match change.kind {
-        Some(Wanted::Add(add)) => ClusterChange::Add { address: add.address },
-        Some(Wanted::Remove(remove)) => ClusterChange::Remove { name: remove.name, force: remove.force },
-        Some(Wanted::Transfer(transfer)) => {
-            ClusterChange::Transfer { to: Some(transfer.to).filter(|to| !to.is_empty()) }
-        }
-        Some(Wanted::Snapshot(_)) => ClusterChange::Snapshot,
-        None => return Err(Status::unimplemented("this muster is too old for this cluster change: upgrade it")),
-    })
 }
 
 pub(crate) fn nodes(shared: &Shared) -> NodesReply {

@@ -22,5 +22,6 @@ pub(crate) async fn call(
         let commands = reply.specs.iter_mut().filter_map(|spec| spec.command.as_mut());
         commands.for_each(|command| command.env.clear());
     }
+    shared.encryption().decrypt_tasks(&request.run_id, &mut reply.specs)?;
     Ok(reply)
 }

@@ -1,18 +1,23 @@
 //! Opens a run, or finds it if the client has opened it before.
 
-use muster_core::Reply;
 use muster_core::state::LOCAL_TENANT;
-use muster_proto::Message;
+use muster_core::{Reply, State};
 use muster_proto::v1::command::Kind;
-use muster_proto::v1::{OpenRun, OpenRunReply};
+use muster_proto::v1::{AdvanceTime, OpenRun, OpenRunReply};
+use muster_proto::{Message, encrypted};
 use tonic::Status;
 
 use super::Decision;
 use crate::auth::tenant::{Sight, Tenant};
 use crate::limits::RUN_OPTIONS_BYTES_MAX;
+use crate::secrets;
 use crate::shared::Shared;
 
-pub(crate) async fn call(shared: &Shared, request: OpenRun, tenant: Option<Tenant>) -> Result<OpenRunReply, Status> {
+pub(crate) async fn call(
+    shared: &Shared,
+    mut request: OpenRun,
+    tenant: Option<Tenant>,
+) -> Result<OpenRunReply, Status> {
     let whose = tenant.as_ref().map_or(LOCAL_TENANT, |tenant| &tenant.name);
     shared.read(|state| {
         // An existing run is no new load: its client only continues it.
@@ -23,7 +28,27 @@ pub(crate) async fn call(shared: &Shared, request: OpenRun, tenant: Option<Tenan
         shared.admission.admit_priority(request.options.as_ref().map_or(0, |options| options.priority))?;
         shared.admission.admit_tenant(state, whose)
     })?;
+    let key = shared.key_for(&request.run_id)?;
+    if key.is_some() {
+        check_format(shared).await?;
+    }
+    secrets::encrypt_run(key, &mut request)?;
     decide(request, tenant).carry_out(shared, answer).await
+}
+
+/// Refuses to encrypt while a member is too old to decrypt.
+async fn check_format(shared: &Shared) -> Result<(), Status> {
+    let is_old = || shared.read(State::format) < encrypted::FIRST_FORMAT;
+    if is_old() {
+        // The format rises only with an entry.
+        shared.propose(Kind::AdvanceTime(AdvanceTime {})).await?;
+    }
+    if is_old() {
+        return Err(Status::failed_precondition(
+            "a coordinator runs an older muster that cannot encrypt runs: upgrade it, or leave out --secrets-key",
+        ));
+    }
+    Ok(())
 }
 
 /// Decides about the request. The run belongs to the authenticated caller. A tenant named in the request is ignored.

@@ -2,7 +2,7 @@
 
 use muster_core::{Reply, State};
 use muster_proto::v1::command::Kind;
-use muster_proto::v1::{QuarantineReply, QuarantineRequest, QuarantineWorker};
+use muster_proto::v1::{FreeWorkerName, QuarantineReply, QuarantineRequest, QuarantineWorker};
 use tonic::Status;
 
 use super::Decision;
@@ -10,16 +10,21 @@ use crate::shared::Shared;
 
 pub(crate) async fn call(shared: &Shared, request: QuarantineRequest) -> Result<QuarantineReply, Status> {
     shared.fresh_leader().await?;
+    let name_freed = request.free_name && shared.read(|state| state.is_name_reserved(&request.worker));
+    if name_freed {
+        shared.propose(Kind::FreeWorkerName(FreeWorkerName { worker: request.worker.clone() })).await?;
+    }
     let decision = shared.read(|state| decide(state, &request));
     let mut reply = decision.carry_out(shared, answer).await?;
+    reply.name_freed = name_freed;
     reply.leased = shared.read(|state| leased(state, &request.worker));
     Ok(reply)
 }
 
 fn decide(state: &State, request: &QuarantineRequest) -> Decision<QuarantineReply> {
-    let QuarantineRequest { worker, quarantined, reason } = request;
+    let QuarantineRequest { worker, quarantined, reason, free_name } = request;
     let circuit = state.circuit(worker);
-    if circuit.is_none() && !state.sessions().any(|session| session.name() == worker) {
+    if !free_name && circuit.is_none() && !state.sessions().any(|session| session.name() == worker) {
         let names: Vec<_> = state.sessions().map(|session| session.name()).collect();
         let there = if names.is_empty() { "none is connected".to_owned() } else { names.join(", ") };
         return Decision::Refuse(Status::not_found(format!("there is no worker {worker:?}; workers: {there}")));

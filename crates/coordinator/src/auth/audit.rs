@@ -133,7 +133,8 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
             format!("{} {}", if drain.draining { "drain" } else { "undrain" }, drain.worker)
         }),
         "Runs/Quarantine" => of(message, |set: QuarantineRequest| {
-            format!("{} {}", if set.quarantined { "quarantine" } else { "release" }, set.worker)
+            let also = if set.free_name { ", and free its name" } else { "" };
+            format!("{} {}{also}", if set.quarantined { "quarantine" } else { "release" }, set.worker)
         }),
         "Blobs/Collect" => "unused files".to_owned(),
         "Restarts/Node" => "this coordinator".to_owned(),
@@ -155,6 +156,7 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
             Some(Kind::Remove(remove)) => format!("remove {}", remove.name),
             Some(Kind::Transfer(transfer)) => format!("transfer to {}", transfer.to),
             Some(Kind::Snapshot(_)) => "snapshot".to_owned(),
+            Some(Kind::ForgetSecretsKey(_)) => "forget the secrets key".to_owned(),
             None => "something newer".to_owned(),
         }),
         _ => return None,

@@ -35,7 +35,7 @@ impl MainLoop {
             }
         }
         if self.leader.load().level() == Level::ReadOnly && self.leadership.is_leader {
-            self.hand_over();
+            self.hand_over("space is low");
         }
     }
 
@@ -65,9 +65,8 @@ impl MainLoop {
         gauges
     }
 
-    /// Moves leadership to another node, if there is one. A leader without space would keep the other nodes from
-    /// working.
-    fn hand_over(&mut self) {
+    /// Moves leadership to another node, if there is one. This leader would keep the other nodes from working.
+    pub(super) fn hand_over(&mut self, why: &'static str) {
         let recently = |at: Instant| at.elapsed() < Duration::from_millis(HAND_OVER_MS_MIN);
         let voters = self.shared.consensus.members().iter().filter(|member| member.voter).count();
         if voters < 2 || self.handed_over_at.is_some_and(recently) {
@@ -77,8 +76,8 @@ impl MainLoop {
         let consensus = Arc::clone(&self.shared.consensus);
         tokio::spawn(async move {
             match consensus.change(ClusterChange::Transfer { to: None }).await {
-                Ok(done) => tracing::warn!(done, "handed over leadership because space is low"),
-                Err(error) => tracing::warn!(%error, "cannot hand over leadership although space is low"),
+                Ok(done) => tracing::warn!(done, "handed over leadership because {why}"),
+                Err(error) => tracing::warn!(%error, "cannot hand over leadership although {why}"),
             }
         });
     }

@@ -83,6 +83,7 @@ impl MainLoop {
     fn tick(&mut self) {
         self.shared.counters.turned(self.shared.config.clock.monotonic());
         self.weigh_load();
+        self.check_secrets_key();
         if self.leadership.is_leader {
             let recovery = Arc::clone(&self.recovery);
             self.with_leader(|leader, now| leader.tick(now, |process| recovery.is_gone(process)));

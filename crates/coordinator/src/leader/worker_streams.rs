@@ -30,6 +30,9 @@ impl MainLoop {
                 outbox.fail(retryable(Status::unavailable("this node is not the leader; connect to another one")));
             }
             WorkerEvent::Hello { left, hello, outbox } => {
+                if let Err(why) = self.shared.read(|state| self.shared.encryption().check(state)) {
+                    return outbox.fail(Status::unavailable(why));
+                }
                 self.compare(&hello);
                 self.streams.insert(stream, WorkerStream { outbox, reads: Reads::default(), restart: None });
                 self.with_leader(|leader, now| leader.hello(now, stream, hello, left));
@@ -60,7 +63,14 @@ impl MainLoop {
     }
 
     /// Sends a message, if the stream is still open. A worker that reads no messages loses its stream.
-    pub(super) fn send(&mut self, stream: u64, message: Message) {
+    pub(super) fn send(&mut self, stream: u64, mut message: Message) {
+        if let Message::Leases(leases) = &mut message
+            && let Err(status) = self.shared.encryption().decrypt_leases(leases)
+        {
+            tracing::error!(stream, "closed a worker's stream: {}", status.message());
+            self.fail_stream(stream, status);
+            return self.worker_event(stream, WorkerEvent::Closed);
+        }
         let is_goodbye = matches!(message, Message::Goodbye(_));
         if self.streams.get(&stream).is_some_and(|open| !open.outbox.send(message)) && !is_goodbye {
             tracing::warn!(stream, "a worker reads no messages: closed its stream, the worker may reconnect");

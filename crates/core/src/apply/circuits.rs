@@ -230,7 +230,7 @@ impl State {
         if self.stored.circuits.len() >= CIRCUITS_MAX && !self.stored.circuits.contains_key(worker) {
             let circuits = self.stored.circuits.iter().filter(|(_, circuit)| circuit.quarantine.is_none());
             let oldest = circuits.min_by_key(|(_, circuit)| (circuit.is_broken(), circuit.changed_log_index));
-            let oldest = oldest.map(|(worker, _)| Arc::clone(worker))?;
+            let oldest = oldest.map(|(worker, _)| Arc::clone(worker)).or_else(|| self.oldest_quarantine(context))?;
             self.stop_waiting(&oldest);
             self.stored.circuits.remove(&oldest);
         }

@@ -20,7 +20,9 @@ mod open_run;
 mod preferences;
 mod quarantine_worker;
 mod register_worker;
+mod reserved_names;
 mod seal_run;
+mod secrets_key;
 mod set_tenant;
 mod set_token;
 mod suspects;
@@ -124,6 +126,8 @@ impl State {
             Kind::ForgetRuns(command) => Ok(self.forget_runs(context, command.runs)),
             Kind::SetBackupSchedule(command) => self.set_backup_schedule(command),
             Kind::RecordBackup(command) => self.record_backup(*command),
+            Kind::FreeWorkerName(command) => self.free_worker_name(&command.worker),
+            Kind::ForgetSecretsKey(_) => self.forget_secrets_key(),
             Kind::AdvanceTime(_) => Ok(Reply::Done),
         }
     }

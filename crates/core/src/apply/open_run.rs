@@ -24,7 +24,9 @@ impl State {
             return Ok(reply);
         }
         let options = self.check_open_run(command)?;
+        let key_id = self.check_secrets_key(context, &options)?;
         self.forget_old_runs(context.format)?;
+        self.stored.secrets_key_id = key_id;
         let key = self.stored.next_run;
         self.stored.next_run += 1;
         let share = self.join_tenant(&options);

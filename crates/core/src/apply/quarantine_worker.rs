@@ -1,6 +1,7 @@
 //! `quarantine_worker`: a user distrusts a worker, or trusts it again. Applies to every later session of that name.
 //! Releasing the worker also closes its circuit, so that a user who knows the worker is well need not wait.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_proto::v1::QuarantineWorker;
@@ -11,7 +12,7 @@ use super::{Answer, Context};
 use crate::State;
 use crate::effect::{Effect, Refusal, Reply};
 use crate::limits::CIRCUITS_MAX;
-use crate::state::Circuit;
+use crate::state::{Circuit, Session};
 
 impl State {
     pub(super) fn quarantine_worker(&mut self, context: &mut Context, command: &QuarantineWorker) -> Answer {
@@ -35,6 +36,16 @@ impl State {
         let reason = Some(bounded(&command.reason).to_owned());
         context.effects.push(Effect::QuarantineChanged { worker: name.clone(), reason });
         Ok(Reply::Done)
+    }
+
+    /// Returns the disconnected worker whose quarantine makes room in a full table. Deleted machines are never released.
+    pub(super) fn oldest_quarantine(&self, context: &Context) -> Option<Arc<str>> {
+        if context.format < 4 {
+            return None;
+        }
+        let connected: BTreeSet<&str> = self.sessions().map(Session::name).collect();
+        let gone = self.stored.circuits.iter().filter(|(worker, _)| !connected.contains(&***worker));
+        gone.min_by_key(|(_, circuit)| circuit.changed_log_index).map(|(worker, _)| Arc::clone(worker))
     }
 
     fn release_worker(&mut self, context: &mut Context, worker: &Arc<str>) {

@@ -32,6 +32,7 @@ impl State {
         if self.stored.sessions.len() >= SESSIONS_MAX {
             return Err(Refusal::Exhausted(format!("{SESSIONS_MAX} workers are connected; {name:?} is one too many")));
         }
+        self.claim_name(command)?;
         let id = self.stored.next_session;
         self.stored.next_session += 1;
         let mut session = Session::new(id, command.clone());

@@ -41,6 +41,7 @@ impl State {
         }
         let attempts = u32::try_from(leases.len()).expect("bounded by SESSION_LEASES_MAX");
         let session = self.stored.sessions.remove(&id).expect("the caller found it");
+        self.reserve_name(context, &session);
         self.index.settle_due = true;
         assert!(session.leases.is_empty(), "session {id} ends without leases");
         let reason = cause::loss(&why).to_owned();

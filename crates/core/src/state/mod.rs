@@ -23,6 +23,7 @@ pub mod task;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use muster_proto::Bytes;
 use muster_proto::v1::{BackupState, TaskRef, Token, Totals};
 
 use crate::LogPosition;
@@ -58,6 +59,10 @@ pub struct Stored {
     pub(crate) forgotten: Forgotten,
     /// Names of workers that get no leases in any session.
     pub(crate) drained: Arc<BTreeSet<String>>,
+    /// Names of disconnected workers with a certificate, each with the log index at which its session ended.
+    pub(crate) reserved_names: Arc<BTreeMap<String, u64>>,
+    /// Id of the key that new runs must be encrypted with; empty if there is none.
+    pub(crate) secrets_key_id: Bytes,
     /// Circuits of workers, by the names of the workers.
     pub(crate) circuits: BTreeMap<Arc<str>, Arc<Circuit>>,
     /// Tenants that share the workers, by name.
@@ -83,6 +88,8 @@ impl Default for Stored {
             sessions: BTreeMap::new(),
             forgotten: Forgotten::default(),
             drained: Arc::default(),
+            reserved_names: Arc::default(),
+            secrets_key_id: Bytes::new(),
             circuits: BTreeMap::new(),
             tenants: Arc::default(),
             tokens: Arc::default(),
@@ -180,6 +187,17 @@ impl State {
     /// Returns true if the worker with this name was drained, connected or not.
     pub fn is_drained(&self, worker: &str) -> bool {
         self.stored.drained.contains(worker)
+    }
+
+    /// Returns true if only a worker with a certificate may use this name.
+    pub fn is_name_reserved(&self, worker: &str) -> bool {
+        self.stored.reserved_names.contains_key(worker)
+            || self.sessions().any(|session| session.certified && session.name() == worker)
+    }
+
+    /// Returns the id of the key that new runs must be encrypted with.
+    pub fn secrets_key_id(&self) -> Option<&[u8]> {
+        Some(&self.stored.secrets_key_id[..]).filter(|id| !id.is_empty())
     }
 
     /// Returns the token with this SHA-256, in hexadecimal digits.

@@ -172,6 +172,7 @@ impl World {
         if let Some(number) = self.chance.adversary.index(self.workers.len()) {
             let worker = self.workers[number].name.clone();
             self.quarantine(worker.clone(), true);
+            self.administer(worker.clone());
             self.after(length_us, Event::Release { worker });
         }
     }

@@ -127,6 +127,21 @@ impl World {
         self.injected(Kind::QuarantineWorker(QuarantineWorker { worker, quarantined, reason }));
     }
 
+    /// Proposes commands of administrators that must not disturb runs, and must leave all replicas equal.
+    pub(super) fn administer(&mut self, worker: String) {
+        let index = self.log.index();
+        let schedule = index.is_multiple_of(2).then_some(v1::BackupSchedule { every_s: 60, keep: 3 });
+        let backup = Some(v1::BackupRecord { index, ..Default::default() });
+        self.injected(Kind::SetBackupSchedule(v1::SetBackupSchedule { schedule }));
+        self.injected(Kind::RecordBackup(Box::new(v1::RecordBackup {
+            backup,
+            attempt_ms: index,
+            ..Default::default()
+        })));
+        self.injected(Kind::FreeWorkerName(v1::FreeWorkerName { worker }));
+        self.injected(Kind::ForgetSecretsKey(v1::ForgetSecretsKey {}));
+    }
+
     /// Ends the draining of a session.
     pub(super) fn undrain(&mut self, session: u64) {
         self.injected(Kind::DrainWorker(DrainWorker { session, draining: false, ..Default::default() }));

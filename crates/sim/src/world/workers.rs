@@ -53,6 +53,7 @@ impl Worker {
             name: self.name.clone(),
             nonce,
             slots: self.knobs.slots,
+            certified: self.knobs.slots.is_multiple_of(2),
             leases_max: self.knobs.leases_max,
             labels: vec![label("class", self.knobs.class)],
             resources: vec![Resource { name: "memory".into(), amount: self.knobs.memory }],
@@ -65,7 +66,6 @@ impl Worker {
             }),
             // The leader sets this value.
             lease_ttl_ms: 0,
-            certified: false,
             recorded: Vec::new(),
         }
     }

@@ -41,6 +41,7 @@ fn need_restart(old: &Settings, new: &Settings) -> Vec<&'static str> {
         ("memory-limit", old.memory_limit != new.memory_limit),
         ("node-id", old.node_id != new.node_id),
         ("peers", old.peers != new.peers),
+        ("secrets-key", old.secrets_key != new.secrets_key),
         ("tls-ca", old.access.tls_ca != new.access.tls_ca),
         ("tls-cert", old.access.tls_cert != new.access.tls_cert),
         ("tls-key", old.access.tls_key != new.access.tls_key),

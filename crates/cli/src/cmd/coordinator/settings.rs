@@ -35,6 +35,7 @@ pub(crate) struct Settings {
     pub(crate) peers: Vec<String>,
     pub(crate) allow_host: Vec<String>,
     pub(crate) tokens: Option<PathBuf>,
+    pub(crate) secrets_key: Option<PathBuf>,
     pub(crate) backup_store: Option<Location>,
     pub(crate) preflight: bool,
     pub(crate) insecure: bool,
@@ -59,6 +60,7 @@ struct NodeFile {
     peers: Vec<String>,
     allow_host: Vec<String>,
     tokens: Option<PathBuf>,
+    secrets_key: Option<PathBuf>,
     backup_store: Option<Location>,
     insecure: Option<bool>,
     heartbeat_interval: Option<u64>,
@@ -74,7 +76,7 @@ struct NodeFile {
     tls_key: Option<PathBuf>,
 }
 
-const KEYS: [&str; 20] = [
+const KEYS: [&str; 21] = [
     "advertise",
     "allow-host",
     "backup-store",
@@ -90,6 +92,7 @@ const KEYS: [&str; 20] = [
     "memory-limit",
     "node-id",
     "peers",
+    "secrets-key",
     "tls-ca",
     "tls-cert",
     "tls-key",
@@ -129,6 +132,7 @@ impl NodeFile {
             peers: file.texts("peers")?.unwrap_or_default(),
             allow_host: file.texts("allow-host")?.unwrap_or_default(),
             tokens: file.file("tokens")?,
+            secrets_key: file.file("secrets-key")?,
             backup_store: store.transpose().map_err(|why| file.wrong("backup-store", &format!("is invalid: {why}")))?,
             insecure: file.boolean("insecure")?,
             heartbeat_interval: ms("heartbeat-interval")?,
@@ -172,6 +176,7 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         peers: addresses(if args.peers.is_empty() { &file.peers } else { &args.peers }),
         allow_host: addresses(if args.allow_host.is_empty() { &file.allow_host } else { &args.allow_host }),
         tokens: args.tokens.clone().or(file.tokens),
+        secrets_key: args.secrets_key.clone().or(file.secrets_key),
         backup_store: args.backup_store.clone().or(file.backup_store),
         preflight: args.preflight,
         insecure: args.insecure.or(file.insecure).unwrap_or(false),
