@@ -15,7 +15,9 @@ use crate::auth::audit::Audit;
 use crate::auth::guard::Guard;
 use crate::clock::{Clock, SystemClock};
 use crate::gauges::{HostGauges, ProcessGauges};
-use crate::limits::{BLOBS_BYTES_MAX, BLOBS_KEPT_MS, BLOBS_TENDED_MS, TICKS_PER_HEARTBEAT, WATCH_STALL_MS_MAX};
+use crate::limits::{
+    ARCHIVE_BYTES_MAX, BLOBS_BYTES_MAX, BLOBS_KEPT_MS, BLOBS_TENDED_MS, TICKS_PER_HEARTBEAT, WATCH_STALL_MS_MAX,
+};
 use crate::net::channels::Channels;
 
 /// Settings of a coordinator.
@@ -54,6 +56,8 @@ pub struct Config {
     pub backup_store: Option<muster_backup::Location>,
     /// Channel for orders to restart; `None` if the host cannot restart itself.
     pub restarts: Option<mpsc::Sender<(RestartOrder, oneshot::Sender<RestartAnswer>)>>,
+    /// Largest archive that this node writes.
+    pub archive_bytes_max: u64,
     /// Maximum total size of the blobs on this node.
     pub blobs_bytes_max: u64,
     /// Interval between checks for missing and unneeded blobs.
@@ -87,6 +91,7 @@ impl Config {
             audit: None,
             backup_store: None,
             restarts: None,
+            archive_bytes_max: ARCHIVE_BYTES_MAX as u64,
             blobs_bytes_max: BLOBS_BYTES_MAX,
             blobs_tended: Duration::from_millis(BLOBS_TENDED_MS),
             blobs_kept: Duration::from_millis(BLOBS_KEPT_MS),

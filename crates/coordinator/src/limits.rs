@@ -153,6 +153,10 @@ pub const ARCHIVE_BYTES_MAX: usize = 1 << 30;
 pub const ARCHIVE_SHUTDOWN_MS_MAX: u64 = 2_000;
 /// Pause before a finished run's archive is copied to the other nodes again, in milliseconds.
 pub const ARCHIVE_RETRY_MS: u64 = 1_000;
+/// Pause before archives that failed are written again, in milliseconds.
+pub const ARCHIVE_REWRITE_MS: u64 = 60_000;
+/// Time that the tasks of a run stay readable if they are too large for an archive, in milliseconds.
+pub const ARCHIVE_TOO_LARGE_KEPT_MS: u64 = 3_600_000;
 /// Maximum time that a shutdown waits for connections to end, in milliseconds.
 pub const SHUTDOWN_MS_MAX: u64 = 2_000;
 

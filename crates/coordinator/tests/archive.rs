@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use common::{Host, MemConsensus, Watched, open, task, tasks, temporary};
 use muster_client::{Client, submit_run};
+use muster_coordinator::limits::{ARCHIVE_REWRITE_MS, ARCHIVE_TOO_LARGE_KEPT_MS};
 use muster_coordinator::query;
 use muster_coordinator::{ArchivedRun, DirArchive};
 use muster_proto::blob::BlobDigest;
@@ -242,4 +243,31 @@ async fn old_runs_make_room_for_archives() {
     second.consensus.read(|state| {
         assert_eq!((state.runs().count(), is_archived(state, "run-3")), (2, true));
     });
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_archive_is_written_again() {
+    let host = Host::new().await;
+    std::fs::write(host.data().blobs(), "not a directory").expect("writable");
+    submit_run(&host.client().await, open("run-1"), tasks(3)).await.expect("submits");
+    run_to_its_end(&host, 3).await;
+    tokio::time::sleep(Duration::from_millis(ARCHIVE_REWRITE_MS)).await;
+    assert!(!host.consensus.read(|state| is_archived(state, "run-1")));
+    std::fs::remove_file(host.data().blobs()).expect("is there");
+    host.until("the archive", |state| is_archived(state, "run-1")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn too_large_run_keeps_only_its_summary() {
+    let host =
+        Host::with(MemConsensus::new(), Arc::default(), temporary(), |config| config.archive_bytes_max = 50).await;
+    submit_run(&host.client().await, open("run-1"), tasks(3)).await.expect("submits");
+    run_to_its_end(&host, 3).await;
+    tokio::time::sleep(Duration::from_millis(ARCHIVE_TOO_LARGE_KEPT_MS - ARCHIVE_REWRITE_MS)).await;
+    let request = ListTasksRequest { run_id: "run-1".into(), ..Default::default() };
+    assert_eq!(host.client().await.tasks(request.clone()).await.expect("in memory").rows.len(), 3);
+    host.until("the tasks leave memory", |state| state.live_tasks() == 0).await;
+    let client = host.client().await;
+    assert!(client.tasks(request).await.is_err_and(|error| error.to_string().contains("only its summary")));
+    assert_eq!(client.get("run-1").await.expect("kept").ledger.expect("has one").failed, 1);
 }

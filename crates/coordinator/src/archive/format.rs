@@ -66,6 +66,9 @@ pub(crate) struct IndexRecord {
     pub(crate) tasks: Vec<BlockRecord>,
     #[prost(message, repeated, tag = "4")]
     pub(crate) order: Vec<BlockRecord>,
+    /// The tasks were too large, and only the summary is here. Written from log format 4 on.
+    #[prost(bool, tag = "5")]
+    pub(crate) tasks_dropped: bool,
 }
 
 /// Returns the block that holds number `at`, if there is one. Blocks are in ascending order without gaps.

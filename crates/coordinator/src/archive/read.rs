@@ -54,6 +54,9 @@ pub enum ArchiveError {
     /// No reachable node has the archive.
     #[error("the archive of the run is unavailable now: {0}")]
     Unreachable(String),
+    /// The archive has only the summary.
+    #[error("the tasks of this run were too large for an archive: only its summary is kept")]
+    TasksDropped,
     /// A newer muster wrote the file.
     #[error("archive {} has format {found}, this muster reads up to {ARCHIVE_FORMAT}: use a newer one", path.display())]
     TooNew {
@@ -128,6 +131,11 @@ impl DirArchive {
         Ok(self.archive(run)?.index.summary.clone().unwrap_or_default())
     }
 
+    fn with_tasks(&self, run: &ArchivedRun) -> Result<Arc<Archive>, ArchiveError> {
+        let archive = self.archive(run)?;
+        if archive.index.tasks_dropped { Err(ArchiveError::TasksDropped) } else { Ok(archive) }
+    }
+
     fn archive(&self, run: &ArchivedRun) -> Result<Arc<Archive>, ArchiveError> {
         if let Some((_, archive)) = self.last.lock().as_ref().filter(|(last, _)| last == run) {
             return Ok(Arc::clone(archive));
@@ -165,7 +173,7 @@ impl DirArchive {
 
 impl ArchiveReader for DirArchive {
     fn tasks_around(&self, run: &ArchivedRun, index: u32) -> Result<Vec<ArchivedTask>, ArchiveError> {
-        let archive = self.archive(run)?;
+        let archive = self.with_tasks(run)?;
         match block_with(&archive.index.tasks, u64::from(index)) {
             Some(block) => archive.tasks(block),
             None => Ok(Vec::new()),
@@ -173,7 +181,7 @@ impl ArchiveReader for DirArchive {
     }
 
     fn finished_from(&self, run: &ArchivedRun, cursor: u64) -> Result<Vec<u32>, ArchiveError> {
-        let archive = self.archive(run)?;
+        let archive = self.with_tasks(run)?;
         let Some(block) = block_with(&archive.index.order, cursor) else { return Ok(Vec::new()) };
         let record = OrderRecord::decode(archive.decoded(block)?);
         let mut indices = record.map_err(|error| archive.damaged(error.to_string()))?.indices;

@@ -19,29 +19,46 @@ use crate::limits::{
     ARCHIVE_PAGE_TASKS_MAX,
 };
 
+/// Parts of a run that go into its archive.
+#[derive(Clone, Copy)]
+pub(crate) enum Contents {
+    All { bytes_max: u64 },
+    Summary,
+}
+
+/// The archive would exceed its limit. Unlike an error of the disk, this is final.
+#[derive(Debug, thiserror::Error)]
+#[error("it would have more than {0} bytes")]
+pub(crate) struct TooLarge(u64);
+
 /// Writes the archive of an ended run durably, as a blob of this node. It replaces remains of an earlier attempt.
 /// Returns `None` if `stop` was set meanwhile, or if the run is already archived or unknown.
 ///
 /// # Errors
-/// Disk errors, with the name of the file.
+/// [`TooLarge`], or disk errors with the name of the file.
 pub(crate) fn write_archive(
     consensus: &dyn Consensus,
     store: &Arc<BlobStore>,
     run: u64,
+    contents: Contents,
     stop: &AtomicBool,
 ) -> io::Result<Option<BlobDigest>> {
     let Some(source) = Source::of(consensus, run) else { return Ok(None) };
     // The size of the archive is not known yet. This fails only if the store is already full.
     let _room = store.reserve(0)?;
-    match store.write(None, |file| fill(&source, stop, file)) {
+    match store.write(None, |file| fill(&source, contents, stop, file)) {
         Err(error) if error.kind() == io::ErrorKind::Interrupted && stop.load(Ordering::Relaxed) => Ok(None),
         written => written.map(Some),
     }
 }
 
-fn fill(source: &Source<'_>, stop: &AtomicBool, file: &mut dyn Write) -> io::Result<()> {
+fn fill(source: &Source<'_>, contents: Contents, stop: &AtomicBool, file: &mut dyn Write) -> io::Result<()> {
     let mut writer = Writer::begin(file)?;
     let mut index = source.index();
+    match contents {
+        Contents::All { bytes_max } => writer.bytes_max = writer.bytes_max.min(bytes_max),
+        Contents::Summary => return writer.end(&IndexRecord { tasks_dropped: true, ..index }),
+    }
     source.tasks(stop, |block| {
         index.tasks.push(writer.block(block)?);
         Ok(())
@@ -84,7 +101,7 @@ impl<'a> Source<'a> {
             let run = state.run(run).filter(|run| run.ended() && run.archived().is_none())?;
             Some((run.task_count(), view::run_summary(run)))
         })?;
-        let index = IndexRecord { summary: Some(summary), run, tasks: Vec::new(), order: Vec::new() };
+        let index = IndexRecord { summary: Some(summary), run, ..IndexRecord::default() };
         Some(Self { consensus, run, tasks, index })
     }
 
@@ -145,12 +162,13 @@ fn vanished() -> io::Error {
 struct Writer<'a> {
     file: &'a mut dyn Write,
     offset: u64,
+    bytes_max: u64,
     crc: crc32fast::Hasher,
 }
 
 impl<'a> Writer<'a> {
     fn begin(file: &'a mut dyn Write) -> io::Result<Self> {
-        let mut writer = Self { file, offset: 0, crc: crc32fast::Hasher::new() };
+        let mut writer = Self { file, offset: 0, bytes_max: ARCHIVE_BYTES_MAX as u64, crc: crc32fast::Hasher::new() };
         writer.put(MAGIC)?;
         writer.put(&ARCHIVE_FORMAT.to_le_bytes())?;
         Ok(writer)
@@ -158,8 +176,8 @@ impl<'a> Writer<'a> {
 
     fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         // A larger archive could not be read again.
-        if self.offset + bytes.len() as u64 > ARCHIVE_BYTES_MAX as u64 {
-            return Err(io::Error::other(format!("it would have more than {ARCHIVE_BYTES_MAX} bytes")));
+        if self.offset + bytes.len() as u64 > self.bytes_max {
+            return Err(io::Error::other(TooLarge(self.bytes_max)));
         }
         self.file.write_all(bytes)?;
         self.crc.update(bytes);

@@ -37,7 +37,7 @@ pub(crate) enum Event {
     /// Reports from the spool of a session whose process has exited.
     SpoolRead { session: u64, reports: Result<Vec<AttemptReport>, String> },
     /// Result of archiving a run: the digest of its durable archive, or none if there is no archive.
-    Archived { run: u64, digest: Result<Option<Bytes>, String> },
+    Archived { run: u64, digest: std::io::Result<Option<Bytes>> },
     /// The oldest entry in flight was applied or failed.
     EntryOutcome(EntryOutcome),
     /// Tick of the counter that detects silent workers.

@@ -88,6 +88,19 @@ impl MainLoop {
             let recovery = Arc::clone(&self.recovery);
             self.with_leader(|leader, now| leader.tick(now, |process| recovery.is_gone(process)));
             self.tell_stranded();
+            self.archiver.retry_failed();
+        }
+    }
+
+    fn check_secrets_key(&mut self) {
+        let checked = self.shared.read(|state| self.shared.encryption().check(state));
+        let was_logged = std::mem::replace(&mut self.lacks_key, checked.is_err());
+        let Err(why) = checked else { return };
+        if !was_logged {
+            tracing::error!("{why}");
+        }
+        if self.leadership.is_leader {
+            self.hand_over("this node lacks the secrets key");
         }
     }
 
@@ -128,7 +141,7 @@ impl MainLoop {
             tracing::info!(term = new.term, "this node leads");
             let cluster = self.shared.cluster();
             self.with_leader(|leader, now| leader.begin_term(now, new.term, cluster));
-            self.archiver.begin_term();
+            self.archiver.enqueue_ended();
             self.stranded.clear();
             self.take_over(&new);
         }
