@@ -232,6 +232,8 @@ pub(crate) const RECOVER_LOG_BYTES_MAX: u64 = 1 << 20;
 pub(crate) const LOG_FILE_BYTES_MAX: u64 = 8 << 20;
 /// Time between two checks of that size.
 pub(crate) const LOG_FILE_POLL: Duration = Duration::from_secs(2);
+/// Largest entry of the system's user database.
+pub(crate) const USER_ENTRY_BYTES_MAX: usize = 64 << 10;
 /// Number of bytes at the end of this log that are read to quote its last lines.
 pub(crate) const RECOVER_LOG_END_BYTES: u64 = 64 << 10;
 

@@ -19,6 +19,7 @@ mod signals;
 mod spawning;
 mod style;
 mod traces;
+mod worker_user;
 mod workspace;
 
 use std::process::ExitCode;
@@ -53,6 +54,11 @@ fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(failure) => return end(Err(failure)),
     };
+    if let args::Command::Worker(worker) = &cli.command
+        && let Some(Err(failure)) = worker.user.as_deref().map(worker_user::set_variables)
+    {
+        return end(Err(failure));
+    }
     // Coordinator and worker have their own log levels, which may be set in a file.
     let begins_later = matches!(cli.command, args::Command::Coordinator(_) | args::Command::Worker(_));
     let _logging = match (!begins_later).then(|| logging::begin(None, None, logging::LogFormat::Text)).transpose() {

@@ -4,6 +4,8 @@
 #[path = "identity/secrets.rs"]
 mod secrets;
 mod support;
+#[path = "identity/workers.rs"]
+mod workers;
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

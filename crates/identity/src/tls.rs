@@ -141,7 +141,7 @@ impl Tls {
                     |error| error.to_string(),
                 );
                 if now.complaint.as_ref() != Some(&why) {
-                    tracing::warn!(%why, "cannot use the changed certificates: the previous ones stay in use");
+                    tracing::warn!(%why, "cannot load the certificates again: the previous ones stay in use");
                     now.complaint = Some(why);
                 }
             }

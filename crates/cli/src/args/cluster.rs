@@ -122,6 +122,9 @@ pub(crate) struct WorkerArgs {
     /// Name of this worker, different for each [default: the name in its certificate, else the machine's]
     #[arg(long, value_name = "NAME", value_parser = setting::text)]
     pub(crate) name: Option<String>,
+    /// User for this worker and its tasks; start as root, which reads the credentials
+    #[arg(long, value_name = "NAME", value_parser = setting::text)]
+    pub(crate) user: Option<String>,
     /// Number of tasks to run at once [default: the amount of `cpu`, which is the number of processors]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(SLOTS_MAX)))]
     pub(crate) slots: Option<u32>,

@@ -13,7 +13,7 @@ use muster_worker::{Control, Messenger, WorkerConfig};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
-use super::Context;
+use super::{Context, doctor};
 use crate::args::cluster::WorkerArgs;
 use crate::exit_code::{CommandResult, Failure, OK};
 use crate::host::ProjectDir;
@@ -26,6 +26,7 @@ use crate::logging::{self, LogLevel};
 use crate::out;
 use crate::reexec::{self, Orders};
 use crate::service::{self, Service};
+use crate::worker_user;
 
 pub(crate) async fn worker(context: &Context, args: &WorkerArgs) -> CommandResult {
     let logging = logging::begin(args.log_level, Some(LogLevel::Warn), args.log_format.unwrap_or_default())?;
@@ -47,6 +48,7 @@ async fn start(context: &Context, args: &WorkerArgs) -> CommandResult {
         }
     };
     let endpoints = Endpoints::parse(option, addresses, access)?;
+    args.user.as_deref().map(worker_user::switch).transpose()?;
     if args.preflight {
         return reexec::report_ready();
     }
@@ -59,7 +61,22 @@ async fn start(context: &Context, args: &WorkerArgs) -> CommandResult {
     }
     let (place, _lock) = own_dir::open(context.global.data_dir.as_deref(), Kind::Worker, &name)?;
     let config = WorkerConfig { bearer, ..config(args, &name, &place)? };
+    // Without TLS, a coordinator has no keys, and only its own user submits tasks.
+    if tls.is_some() {
+        warn_of_shared_user();
+    }
     work(config, &endpoints, tls.as_deref(), args.drain_timeout).await
+}
+
+fn warn_of_shared_user() {
+    match doctor::exposed_coordinator() {
+        Ok(None) => {}
+        Ok(Some(pid)) => tracing::warn!(
+            "tasks of this worker can read the keys and change the data of coordinator process {pid}: start the worker \
+             as another user, or as root with --user NAME"
+        ),
+        Err(error) => tracing::warn!("cannot check if a coordinator runs as this worker's user: {error}"),
+    }
 }
 
 /// Runs the worker until a signal stops it.

@@ -13,6 +13,7 @@ use clap::{Args, FromArgMatches};
 use muster_client::Access;
 
 use check::{Check, Verdict};
+pub(super) use processes::exposed_coordinator;
 
 use super::Context;
 use super::coordinator::Network;

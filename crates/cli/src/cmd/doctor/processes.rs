@@ -27,7 +27,8 @@ struct Running {
 
 /// Checks the running processes. With `for_worker`, this process stands in for a worker that does not run yet.
 pub(super) fn check(for_worker: bool) -> Vec<Check> {
-    let running = match find() {
+    // The first step fails if the processes of other users are hidden.
+    let running = match fs::read("/proc/1/cmdline").and_then(|_| find()) {
         Ok(running) => running,
         Err(error) => {
             let text = format!("cannot see all processes in /proc: {error}; run this as root");
@@ -43,9 +44,16 @@ pub(super) fn check(for_worker: bool) -> Vec<Check> {
     checks
 }
 
+/// Returns the process id of a coordinator whose files this process can read.
+pub(crate) fn exposed_coordinator() -> io::Result<Option<u32>> {
+    Ok(exposed_to(&find()?, rustix::process::geteuid().as_raw()).map(|coordinator| coordinator.pid))
+}
+
+fn exposed_to(running: &Running, uid: u32) -> Option<&Process> {
+    running.coordinators.iter().find(|coordinator| coordinator.uid == uid || uid == 0)
+}
+
 fn find() -> io::Result<Running> {
-    // This fails if the processes of other users are hidden.
-    fs::read("/proc/1/cmdline")?;
     let mut running = Running::default();
     for entry in fs::read_dir("/proc")? {
         let entry = entry?;
@@ -70,7 +78,7 @@ fn subcommand(line: &[u8]) -> Option<String> {
 
 fn users(running: &Running) -> Check {
     for Process { pid, uid } in &running.workers {
-        if let Some(exposed) = running.coordinators.iter().find(|coordinator| coordinator.uid == *uid || *uid == 0) {
+        if let Some(exposed) = exposed_to(running, *uid) {
             let text = format!(
                 "worker process {pid} runs as user {uid}, so its tests can read the keys and change the data of \
                  coordinator process {}: give the worker a user of its own",
