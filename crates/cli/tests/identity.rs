@@ -1,7 +1,11 @@
 //! A cluster that authenticates its callers: real coordinators, a real worker and clients over TLS, and every kind of
 //! caller that is refused.
 
+#[path = "identity/secrets.rs"]
+mod secrets;
 mod support;
+#[path = "identity/workers.rs"]
+mod workers;
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use muster_core::leader::Timing;
 use muster_core::limits::{HEARTBEAT_MS, LEASE_TTL_MS, RECONNECT_GRACE_MS};
-use muster_identity::Tls;
+use muster_identity::{SecretsKey, Tls};
 use muster_proto::layout::DataDir;
 use muster_proto::v1::{AttemptReport, ProcessIdentity, RestartAnswer, RestartOrder};
 use muster_raft::{Disk, RealDisk};
@@ -15,7 +15,9 @@ use crate::auth::audit::Audit;
 use crate::auth::guard::Guard;
 use crate::clock::{Clock, SystemClock};
 use crate::gauges::{HostGauges, ProcessGauges};
-use crate::limits::{BLOBS_BYTES_MAX, BLOBS_KEPT_MS, BLOBS_TENDED_MS, TICKS_PER_HEARTBEAT, WATCH_STALL_MS_MAX};
+use crate::limits::{
+    ARCHIVE_BYTES_MAX, BLOBS_BYTES_MAX, BLOBS_KEPT_MS, BLOBS_TENDED_MS, TICKS_PER_HEARTBEAT, WATCH_STALL_MS_MAX,
+};
 use crate::net::channels::Channels;
 
 /// Settings of a coordinator.
@@ -50,12 +52,16 @@ pub struct Config {
     pub allowed_hosts: Vec<String>,
     /// Certificate and key with which the node identifies itself.
     pub tls: Option<Arc<Tls>>,
+    /// Key that encrypts the environment of new runs.
+    pub secrets_key: Option<Arc<SecretsKey>>,
     /// Audit trail that records changes and their callers.
     pub audit: Option<Arc<Audit>>,
     /// Store for the scheduled backups that this node makes.
     pub backup_store: Option<muster_backup::Location>,
     /// Channel for orders to restart; `None` if the host cannot restart itself.
     pub restarts: Option<mpsc::Sender<(RestartOrder, oneshot::Sender<RestartAnswer>)>>,
+    /// Largest archive that this node writes.
+    pub archive_bytes_max: u64,
     /// Maximum total size of the blobs on this node.
     pub blobs_bytes_max: u64,
     /// Interval between checks for missing and unneeded blobs.
@@ -87,9 +93,11 @@ impl Config {
             leader_site: None,
             allowed_hosts: Vec::new(),
             tls: None,
+            secrets_key: None,
             audit: None,
             backup_store: None,
             restarts: None,
+            archive_bytes_max: ARCHIVE_BYTES_MAX as u64,
             blobs_bytes_max: BLOBS_BYTES_MAX,
             blobs_tended: Duration::from_millis(BLOBS_TENDED_MS),
             blobs_kept: Duration::from_millis(BLOBS_KEPT_MS),

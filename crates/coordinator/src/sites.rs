@@ -18,10 +18,13 @@ use crate::stubs::cluster_client::ClusterClient;
 
 const CHECK_EVERY: Duration = Duration::from_millis(SITE_CHECK_MS);
 
-/// Returns true if this node is in the preferred site and has room for the work of a leader.
+/// Returns true if this node is in the preferred site and is fit for the work of a leader.
 pub(crate) fn wants_to_lead(shared: &Shared) -> bool {
     let config = &shared.config;
-    config.site.is_some() && config.site == config.leader_site && shared.admission.level() < LoadLevel::Overloaded
+    config.site.is_some()
+        && config.site == config.leader_site
+        && shared.admission.level() < LoadLevel::Overloaded
+        && shared.read(|state| shared.encryption().check(state)).is_ok()
 }
 
 /// Runs until the coordinator ends.

@@ -62,12 +62,16 @@ pub(crate) struct CoordinatorArgs {
     #[arg(long, value_name = "FILE", env = "MUSTER_TOKENS", hide_env_values = true,
           value_parser = value::path())]
     pub(crate) tokens: Option<PathBuf>,
+    /// Key that encrypts the stored environment of runs; the same for all coordinators
+    #[arg(long, value_name = "FILE", env = "MUSTER_SECRETS_KEY", hide_env_values = true,
+          value_parser = value::path())]
+    pub(crate) secrets_key: Option<PathBuf>,
     /// Name of the region or data centre of this coordinator
-    #[arg(long, value_name = "NAME", env = "MUSTER_SITE", hide_env_values = true, value_parser = super::value::site)]
+    #[arg(long, value_name = "NAME", env = "MUSTER_SITE", hide_env_values = true, value_parser = value::site)]
     pub(crate) site: Option<String>,
     /// Site to which leadership returns whenever a coordinator there is healthy; set the same on all
     #[arg(long, value_name = "NAME", env = "MUSTER_LEADER_SITE", hide_env_values = true,
-          value_parser = super::value::site)]
+          value_parser = value::site)]
     pub(crate) leader_site: Option<String>,
     /// Further host names for the web pages and the HTTP API, such as that of a load balancer
     #[arg(long, value_name = "NAME,NAME", env = "MUSTER_ALLOW_HOST", hide_env_values = true)]
@@ -125,6 +129,9 @@ pub(crate) struct WorkerArgs {
     /// Name of this worker, different for each [default: the name in its certificate, else the machine's]
     #[arg(long, value_name = "NAME", value_parser = setting::text)]
     pub(crate) name: Option<String>,
+    /// User for this worker and its tasks; start as root, which reads the credentials
+    #[arg(long, value_name = "NAME", value_parser = setting::text)]
+    pub(crate) user: Option<String>,
     /// Number of tasks to run at once [default: the amount of `cpu`, which is the number of processors]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(SLOTS_MAX)))]
     pub(crate) slots: Option<u32>,
@@ -233,4 +240,6 @@ pub(crate) enum AdminCommand {
     },
     /// Write a snapshot on the leader
     Snapshot,
+    /// Let the coordinators use another --secrets-key, or none
+    ForgetSecretsKey,
 }

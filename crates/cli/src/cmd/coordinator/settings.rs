@@ -37,6 +37,7 @@ pub(crate) struct Settings {
     pub(crate) leader_site: Option<String>,
     pub(crate) allow_host: Vec<String>,
     pub(crate) tokens: Option<PathBuf>,
+    pub(crate) secrets_key: Option<PathBuf>,
     pub(crate) backup_store: Option<Location>,
     pub(crate) preflight: bool,
     pub(crate) insecure: bool,
@@ -63,6 +64,7 @@ struct NodeFile {
     leader_site: Option<String>,
     allow_host: Vec<String>,
     tokens: Option<PathBuf>,
+    secrets_key: Option<PathBuf>,
     backup_store: Option<Location>,
     insecure: Option<bool>,
     heartbeat_interval: Option<u64>,
@@ -78,7 +80,7 @@ struct NodeFile {
     tls_key: Option<PathBuf>,
 }
 
-const KEYS: [&str; 22] = [
+const KEYS: [&str; 23] = [
     "advertise",
     "allow-host",
     "backup-store",
@@ -95,6 +97,7 @@ const KEYS: [&str; 22] = [
     "memory-limit",
     "node-id",
     "peers",
+    "secrets-key",
     "site",
     "tls-ca",
     "tls-cert",
@@ -141,6 +144,7 @@ impl NodeFile {
             leader_site: site("leader-site")?,
             allow_host: file.texts("allow-host")?.unwrap_or_default(),
             tokens: file.file("tokens")?,
+            secrets_key: file.file("secrets-key")?,
             backup_store: store.transpose().map_err(|why| file.wrong("backup-store", &format!("is invalid: {why}")))?,
             insecure: file.boolean("insecure")?,
             heartbeat_interval: ms("heartbeat-interval")?,
@@ -186,6 +190,7 @@ pub(crate) fn settle(args: &CoordinatorArgs, global: &Global) -> Result<Settings
         leader_site: args.leader_site.clone().or(file.leader_site),
         allow_host: addresses(if args.allow_host.is_empty() { &file.allow_host } else { &args.allow_host }),
         tokens: args.tokens.clone().or(file.tokens),
+        secrets_key: args.secrets_key.clone().or(file.secrets_key),
         backup_store: args.backup_store.clone().or(file.backup_store),
         preflight: args.preflight,
         insecure: args.insecure.or(file.insecure).unwrap_or(false),
