@@ -20,6 +20,7 @@ x-coordinator: &coordinator
     - --tls-cert=/run/secrets/cert
     - --tls-key=/run/secrets/key
     - --tokens=/run/secrets/tokens
+    - --secrets-key=/run/secrets/secrets-key
     - --log-format=json
 
 services:
@@ -28,19 +29,19 @@ services:
     environment: { MUSTER_NODE_ID: node-1, MUSTER_ADVERTISE: "node-1:8080" }
     ports: ["127.0.0.1:8081:8080"]
     volumes: ["node-1:/var/lib/muster"]
-    secrets: [ca, tokens, { source: cert-1, target: cert }, { source: key-1, target: key }]
+    secrets: [ca, tokens, secrets-key, { source: cert-1, target: cert }, { source: key-1, target: key }]
   node-2:
     <<: *coordinator
     environment: { MUSTER_NODE_ID: node-2, MUSTER_ADVERTISE: "node-2:8080" }
     ports: ["127.0.0.1:8082:8080"]
     volumes: ["node-2:/var/lib/muster"]
-    secrets: [ca, tokens, { source: cert-2, target: cert }, { source: key-2, target: key }]
+    secrets: [ca, tokens, secrets-key, { source: cert-2, target: cert }, { source: key-2, target: key }]
   node-3:
     <<: *coordinator
     environment: { MUSTER_NODE_ID: node-3, MUSTER_ADVERTISE: "node-3:8080" }
     ports: ["127.0.0.1:8083:8080"]
     volumes: ["node-3:/var/lib/muster"]
-    secrets: [ca, tokens, { source: cert-3, target: cert }, { source: key-3, target: key }]
+    secrets: [ca, tokens, secrets-key, { source: cert-3, target: cert }, { source: key-3, target: key }]
   worker:
     <<: *common
     user: "10002:10002"
@@ -62,6 +63,7 @@ volumes: { node-1: {}, node-2: {}, node-3: {} }
 secrets:
   ca: { file: secrets/ca.pem }
   tokens: { file: secrets/tokens.json }
+  secrets-key: { file: secrets/secrets-key }
   worker-token: { file: secrets/worker.token }
   cert-1: { file: secrets/node-1.pem }
   key-1: { file: secrets/node-1.key }

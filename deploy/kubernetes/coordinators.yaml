@@ -76,6 +76,7 @@ spec:
             - --tls-cert=/etc/muster/$(POD).pem
             - --tls-key=/etc/muster/$(POD).key
             - --tokens=/etc/muster/tokens.json
+            - --secrets-key=/etc/muster/secrets-key
             - --log-format=json
           env:
             - name: POD
