@@ -217,8 +217,9 @@ pub(crate) async fn start_with(options: RaftOptions, opened: Opened, role: Role)
     let path = Layout::new(&options.data_dir).identity();
     let incarnation = identity.incarnation;
     let election = Duration::from_millis(options.timing.election_ms_max);
+    let heartbeat = Duration::from_millis(options.timing.heartbeat_ms);
     let (disk, dial) = (options.disk.clone(), options.dial.clone());
-    let me = Arc::new(LocalNode::new(identity, disk, path, nodes_expected, dial, election));
+    let me = Arc::new(LocalNode::new(identity, disk, path, nodes_expected, dial, election, heartbeat));
     let log = LogStore::new(wal.clone(), votes, failure.clone());
     let raft = Raft::new(incarnation, config, Peers(me.clone()), log, StateMachine(shared.clone())).await;
     let started = async {

@@ -16,6 +16,7 @@ use super::refusals::Refusals;
 use super::vote_guard::VoteGuard;
 use crate::disk::Disk;
 use crate::identity::Identity;
+use crate::limits::ANSWER_PATIENCE;
 use crate::pace::{self, Delays, Pace};
 use crate::state_machine::Raft;
 
@@ -44,6 +45,8 @@ pub(crate) struct LocalNode {
     delays: Mutex<Delays>,
     /// The longest election timeout, as configured.
     election: Duration,
+    /// The interval of heartbeats, as configured.
+    heartbeat: Duration,
     /// Newest format of log entries that each peer reads.
     formats: Mutex<BTreeMap<u64, u32>>,
     /// Last reported pace of each peer.
@@ -60,6 +63,7 @@ impl LocalNode {
         nodes_expected: u32,
         dial: Arc<dyn Dial>,
         election: Duration,
+        heartbeat: Duration,
     ) -> Self {
         Self {
             identity: Mutex::new(identity),
@@ -77,6 +81,7 @@ impl LocalNode {
             refusals: Refusals::default(),
             delays: Mutex::default(),
             election,
+            heartbeat,
             formats: Mutex::default(),
             paces: Mutex::default(),
             moved: Mutex::default(),
@@ -139,7 +144,8 @@ impl LocalNode {
             delays.note(took, std::time::Instant::now());
             delays.longest()
         };
-        let fitting = Pace::fitting(longest, self.election);
+        // However long the election timeout is, a heartbeat must be answered before it is given up.
+        let fitting = Pace::fitting(longest, self.election.min(2 * ANSWER_PATIENCE * self.heartbeat));
         // The leader sets the pace for all nodes. A node without a leader may only make its own timeouts longer.
         if fitting > pace::pace() || self.raft().is_some_and(Raft::is_leader) {
             pace::set(fitting);
