@@ -9,10 +9,12 @@ def passed(count: int) -> str:
 
 # The samples to set up, and a pattern for the output of each command. Each must exit with 0.
 RUN = {
+    "benchmarks.md#A quick look": ([], ["100 clients: answered +[1-9]", "all restart after a crash"]),
     "cargo.md": ([cargo], ["5 selected = 4 passed . 1 skipped", passed(2), "8 selected = 7 passed . 1 skipped", passed(1), passed(1)]),
     "commands.md": ([commands], [passed(3), passed(1), passed(2)]),
     "pytest.md#pytest": ([python], [passed(4), passed(1), "coverage of 90% reached"]),
     "scheduling.md": ([default_cluster], ["release", r"release +3\b"]),
+    "sites.md": ([], ["new worker: fetched from another site .*: kept"]),
     "workspaces.md": ([cluster, worker, python], [f"(?s)uploaded.*{passed(4)}", f"(?s)collected on w1.*{passed(4)}"]),
 }
 
