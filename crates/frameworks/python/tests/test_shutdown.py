@@ -1,4 +1,4 @@
-"""What Python does when it exits still happens."""
+"""Tests that the objects of a suite are still finalized when Python exits."""
 
 import pytest
 

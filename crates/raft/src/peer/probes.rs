@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use crate::type_config::{LogId, TypeConfig};
 
-/// What each voter's log had in common with this node's log in the last election.
+/// The last entry that each voter shared with this node when it voted.
 #[derive(Debug, Default)]
 pub(super) struct SharedLogs(Mutex<BTreeMap<u64, SharedLog>>);
 
