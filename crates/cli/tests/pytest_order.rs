@@ -121,3 +121,38 @@ class TestB:
     suite.muster(&["--slots", "1"]).exits(0).says("120 selected = 120 passed");
     assert_eq!(suite.sandbox.lines("ran"), listed);
 }
+
+/// The first test ends only when the runner that saw the failure has made room for its check.
+const SLOW_OPENING: &str = "\
+import os, time, pytest, shop
+
+def test_open():
+    while not os.path.islink('runner') or os.path.exists('runner'): time.sleep(0.01)
+    shop.GOODS.append('bread')
+
+@pytest.mark.parametrize('number', range(8))
+def test_look(number): pass
+";
+
+const BUYING: &str = "\
+import os, pytest, shop
+
+@pytest.mark.parametrize('number', range(8))
+def test_buy(number):
+    if not os.path.islink('runner'): os.symlink(f'/proc/{os.getpid()}', 'runner')
+    assert shop.GOODS == ['bread']
+";
+
+#[test]
+fn check_waits_for_earlier_tests() {
+    let both = format!("{SLOW_OPENING}{BUYING}");
+    let Some(suite) = Suite::new(&[("shop.py", "GOODS = []"), ("test_a.py", &both)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(0).says("17 selected = 17 passed");
+}
+
+#[test]
+fn test_may_need_an_earlier_file() {
+    let files = [("shop.py", "GOODS = []"), ("test_a.py", SLOW_OPENING), ("test_b.py", BUYING)];
+    let Some(suite) = Suite::new(&files) else { return };
+    suite.muster(&["--slots", "2"]).exits(0).says("17 selected = 17 passed").says("passed in pytest's: test_b.py");
+}

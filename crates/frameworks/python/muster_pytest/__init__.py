@@ -28,6 +28,7 @@ run: tests may have changed either.
     runner.py       executes tests
     whole.py        executes all tests in the process that has loaded them
     sequence.py     whether tests ran in the order of the listing
+    durations.py    ... and how long the earlier ones take
     following.py    the next test, while it is not known
     again.py        tests that plugins run again
     elsewhere.py    tests whose fixture only another runner can have

@@ -46,8 +46,9 @@ class Context:
         self.run = given.get("MUSTER_RUN_ID") or "muster"
         self.slot = int(given.get("MUSTER_SLOT") or 0)
         self.slots = int(given.get("MUSTER_SLOTS") or 1)
+        self.only_worker = bool(given.get("MUSTER_ONLY_WORKER"))
         # No other process will run tests of the suite.
-        one_slot = given.get("MUSTER_SLOTS") == "1" and bool(given.get("MUSTER_ONLY_WORKER"))
+        one_slot = given.get("MUSTER_SLOTS") == "1" and self.only_worker
         self.alone = one_slot or bool(given.get("MUSTER_ONE_PROCESS"))
         # After so many failures the session is over, as pytest's --maxfail has it; 0: as that says. None: a test that fails may
         # be tried again, and only muster knows.

@@ -148,8 +148,11 @@ class Journal:
         if self.size:
             self.append({"output": dict(workeroutput)})
 
-    def keep_reordered(self, nodeid: str) -> None:
-        self.append({"reordered": nodeid})
+    def keep_reordered(self, nodeid: str, behind_all: bool) -> None:
+        self.append({"reordered": (nodeid, behind_all)})
+
+    def keep_confirmed(self, failure: str) -> None:
+        self.append({"confirmed": failure})
 
     def keep_left(self, names: list[str]) -> None:
         if names:

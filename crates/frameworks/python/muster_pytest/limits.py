@@ -22,7 +22,10 @@ JOURNAL_BYTES_MAX = 256 << 20
 HELD_CHARS_MAX = 16 << 20
 # How long the answer to a `want` is waited for where nothing depends on it.
 ANSWER_MS = 2
-# Files of one runner whose failures are tried again behind the tests that are listed before them.
+# A failure out of order is checked behind all earlier tests, if they take this long at most and are this many.
+EARLIER_S = 5
+EARLIER_TESTS_MAX = 10_000
+# Files of one runner whose failures are checked in a process each. Further files share one.
 DOUBTED_FILES_MAX = 10
 # Files that are named because their tests passed only then.
 REORDERED_TOLD_MAX = 10

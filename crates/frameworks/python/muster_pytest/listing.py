@@ -61,7 +61,8 @@ class Listing:
 
     def rows(self):
         known, places = scopes.Scopes(), {}
-        ordered = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)], reordered.remembered(self.config))
+        found = (reordered.remembered(self.config, key) for key in (reordered.FILES, reordered.BEHIND_ALL))
+        ordered = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)], *found)
         for name, test in self.tests.items():
             if isinstance(test, Stand):
                 row = {"item": name, "file": test.file, "line": test.line, "scope": "function", "class": "", "mark": ""}

@@ -17,10 +17,13 @@ NAMING = ("before", "after", "on", "depends")
 SESSION = "order"
 
 
-def groups(items: list[pytest.Item], whole_files: set[str]) -> dict[pytest.Item, str]:
+def groups(items: list[pytest.Item], whole_files: set[str], behind_all: set[str]) -> dict[pytest.Item, str]:
     """The group of each test that has one. A mark speaks for all tests of its file: those without one may build on it."""
     found = Found()
     found.files = {file: file for file in whole_files}
+    if behind_all:
+        end = max((position + 1 for position, item in enumerate(items) if file_of(item) in behind_all), default=0)
+        found.files.update(dict.fromkeys(map(file_of, items[:end]), SESSION))
     for item in items:
         found.look_at(item)
     found.join()

@@ -1,7 +1,8 @@
-"""Files with a test that failed out of order and passed in order. pytest's cache remembers them, and they are not divided again."""
+"""What the checks of failures out of order have found. pytest's cache remembers it for later runs."""
 
 from __future__ import annotations
 
+import re
 import sys
 from typing import TYPE_CHECKING
 
@@ -11,24 +12,41 @@ from muster_pytest.outcome import first_line
 if TYPE_CHECKING:
     import pytest
 
-KEY = "muster/ordered_files"
+# Files with a test that passed only in order. They are not divided again.
+FILES = "muster/ordered_files"
+# Files for which that was not enough. They run behind all earlier files.
+BEHIND_ALL = "muster/dependent_files"
+# Failures of the last run that happened in order, too.
+CONFIRMED = "muster/confirmed_failures"
+ADDRESS = re.compile(r"0x[0-9a-f]{8,}")
 
 
-def remembered(config: pytest.Config) -> set[str]:
+def signature(nodeid: str, result: dict[str, object]) -> str:
+    return ascii((nodeid, result["line"], ADDRESS.sub("", str(result["message"]))))
+
+
+def remembered(config: pytest.Config, key: str) -> set[str]:
     """Empty without a cache. Such failures are then checked anew."""
-    files = config.cache.get(KEY, []) if hasattr(config, "cache") else []
-    return set(map(str, files)) if isinstance(files, list) else set()
+    values = config.cache.get(key, []) if hasattr(config, "cache") else []
+    return set(map(str, values)) if isinstance(values, list) else set()
 
 
-def remember(config: pytest.Config, nodeids: list[str]) -> None:
-    """Also names the first such test of each file."""
+def store(config: pytest.Config, key: str, values: set[str]) -> None:
+    if hasattr(config, "cache") and values != remembered(config, key):
+        config.cache.set(key, sorted(values))
+
+
+def remember(config: pytest.Config, passed: list[tuple[str, bool]]) -> None:
+    """Takes the tests that passed only in order, and whether all earlier files ran first. Names the first test of each file."""
     files: dict[str, list[str]] = {}
-    for nodeid in nodeids:
+    for nodeid, _ in passed:
         files.setdefault(nodeid.partition("::")[0], []).append(nodeid)
     for first, *others in list(files.values())[: limits.REORDERED_TOLD_MAX]:
         more = f" and {len(others)} more of its file" if others else ""
         sys.stderr.write(f"muster: failed in another order, but passed in pytest's: {first_line(first)}{more}\n")
     if len(files) > limits.REORDERED_TOLD_MAX:
         sys.stderr.write(f"muster: the same happened in {len(files) - limits.REORDERED_TOLD_MAX} more files\n")
-    if files and hasattr(config, "cache"):
-        config.cache.set(KEY, sorted(remembered(config).union(files)))
+    known = remembered(config, FILES)
+    again = known.intersection(nodeid.partition("::")[0] for nodeid, behind_all in passed if behind_all)
+    store(config, BEHIND_ALL, remembered(config, BEHIND_ALL) | again)
+    store(config, FILES, known.union(files))

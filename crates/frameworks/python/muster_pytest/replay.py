@@ -80,6 +80,7 @@ class Replay:
         """Every worker has left what it had to say, or died."""
         processes.tell([name for record in self.found for name in record.get("left", ())])
         reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record])
+        reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
         ended: dict[int, tuple[child.Node, str | None]] = {}
         for record in self.found:
             if "worker" in record:

@@ -14,7 +14,8 @@ from itertools import islice
 import pytest
 from _pytest.runner import CallInfo
 
-from muster_pytest import capture, elsewhere, journal, limits, outcome, output, wire
+from muster_pytest import capture, elsewhere, journal, limits, outcome, output, reordered, wire
+from muster_pytest.durations import Durations
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
 from muster_pytest.listing import Stand
 from muster_pytest.sequence import Sequence
@@ -89,7 +90,8 @@ class Runner:
         self.owed = None
         self.leftover_failed = False
         # None: everything runs in the order of the listing.
-        self.sequence = Sequence(tests)
+        self.sequence = Sequence(tests, Durations(context.directory) if context.only_worker and context.directory else None)
+        self.confirmed = reordered.remembered(self.config, reordered.CONFIRMED)
         self.idle = Idle(session.config)
         self.words = self.captured = None
         # By these a test ends the whole session.
@@ -242,6 +244,7 @@ class Runner:
         if self.sequence is not None:
             self.sequence.add(entry["item"])
         self.tear_down_before(item)
+        began = _monotonic()
         try:
             self.config.hook.pytest_runtest_protocol(item=item, nextitem=self.next_item(item))
         except self.endings as ending:
@@ -252,7 +255,10 @@ class Runner:
         if not note and elsewhere.judge(entry, self.reports, result):
             self.leave()
             return result, ""
-        doubtful = self.is_doubtful(entry, result)
+        if self.sequence is not None:
+            self.sequence.took(entry["item"], _monotonic() - began)
+            self.judge_order(entry, item, result)
+        doubtful = "doubtful" in result
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")
             result.pop("expectation", None)
@@ -266,31 +272,31 @@ class Runner:
             result["stop"] = str(stop)
             self.leave()
         text = self.renderer.render(self.reports, note, entry.get("color"))
-        if doubtful:
-            result["doubtful"] = True
-        else:
+        if not doubtful:
             self.journal.keep(item, self.reports)
-        if entry.get("in_order") and result["outcome"] == "passed":
-            self.journal.keep_reordered(item.nodeid)
+        if self.sequence is not None and entry.get("in_order") and result["outcome"] == "passed":
+            self.journal.keep_reordered(item.nodeid, self.sequence.can_repeat_all(entry["item"]))
         return result, text
 
     def leave(self):
         self.leaving = True
         self.given.clear()
 
-    def is_doubtful(self, entry, result):
-        """Whether the test is to run once more, behind those that are listed before it."""
-        if self.sequence is None:
-            return False
-        return result["outcome"] == "failed" and not entry.get("in_order") and self.sequence.is_doubtful()
+    def judge_order(self, entry: dict, item: pytest.Item, result: dict) -> None:
+        """Marks a failure whose test is to run once more, behind those that are listed before it."""
+        if result["outcome"] != "failed":
+            return
+        failure = reordered.signature(item.nodeid, result)
+        if not entry.get("in_order"):
+            result.update(self.sequence.doubt(entry["item"], failure in self.confirmed))
+        if "doubtful" not in result and (failure in self.confirmed or entry.get("in_order")):
+            self.journal.keep_confirmed(failure)
 
     def missing_before(self, name):
-        """What is listed before the test in its file and did not run here, but for what has ended its process. How that ends is
-        known already."""
+        """What is listed before the test and did not run here, but for what has ended its process. How that ends is known already."""
         directory = self.context.directory
         over = set(journal.died(directory)) if directory else set()
-        over.update(self.sequence.names)
-        before = [(each, self.tests[each]) for each in self.sequence.before(name) if each not in over]
+        before = [(each, self.tests[each]) for each in self.sequence.missing_before(name) if each not in over]
         return [(each, test) for each, test in before if not isinstance(test, Stand)]
 
     def run_before(self, name, item):

@@ -1,12 +1,14 @@
-"""Whether a test ran behind those that the suite lists before it, and running it so.
+"""Whether a test ran behind those that the suite lists before it, and which of them are missing.
 
-A test may build on what others of its file have left, as it can with pytest itself, and may suffer from what those leave that
-come later. Where runners share the tests, one that fails out of order says nothing yet: it runs once more, behind those of its
-file that are listed before it.
+A test may build on what earlier ones have left, as it can with pytest itself, and may suffer from what later ones leave. So a
+failure out of order says nothing yet. The test runs once more behind the earlier tests: all of them if that is quick, else those of
+its file.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from muster_pytest import limits
@@ -14,48 +16,66 @@ from muster_pytest import limits
 if TYPE_CHECKING:
     import pytest
 
+    from muster_pytest.durations import Durations
 
-def file_of(test: pytest.Item) -> str:
-    return test.nodeid.partition("::")[0]
+
+def file_of(name: str) -> str:
+    return name.partition("::")[0]
 
 
 class Sequence:
-    """What one process has run, in order. `tests` are the listed tests by name."""
+    """What one process has run. `tests` are the listed tests by name. Without `durations`, only the order in a file counts."""
 
-    def __init__(self, tests: dict[str, pytest.Item]) -> None:
-        self.tests = tests
-        self.positions: dict[str, list[str]] = {}
-        self.names: list[str] = []
-        # Files in which a failure was doubted. Each costs a new process, however many of its tests fail.
-        self.doubted: set[str] = set()
+    def __init__(self, tests: dict[str, pytest.Item], durations: Durations | None) -> None:
+        self.names = list(tests)
+        self.positions = {name: position for position, name in enumerate(tests)}
+        self.durations = durations
+        self.highest = -1
+        self.ran: set[str] = set()
+        self.ran_by_file: dict[str, int] = {}
+        # Files in which a failure was doubted, and whether their checks share one process.
+        self.doubted: dict[str, bool] = {}
+
+    @cached_property
+    def files(self) -> dict[str, list[int]]:
+        """The positions of each file's tests."""
+        files: dict[str, list[int]] = {}
+        for position, name in enumerate(self.names):
+            files.setdefault(file_of(name), []).append(position)
+        return files
 
     def add(self, name: str) -> None:
-        self.names.append(name)
+        if name not in self.ran:
+            self.ran.add(name)
+            file = file_of(name)
+            self.ran_by_file[file] = self.ran_by_file.get(file, 0) + 1
+            self.highest = max(self.highest, self.positions[name])
 
-    def before(self, name: str) -> list[str]:
-        """The tests of the same file that are listed before it."""
-        if not self.positions:
-            for known, test in self.tests.items():
-                self.positions.setdefault(file_of(test), []).append(known)
-        listed = self.positions[file_of(self.tests[name])]
-        return listed[: listed.index(name)]
+    def took(self, name: str, seconds: float) -> None:
+        if self.durations is not None:
+            self.durations.note(self.positions[name], seconds)
 
-    def is_in_order(self) -> bool:
-        """Whether the last test ran right behind those of its file, and behind none that is listed later."""
-        name = self.names[-1]
-        before = self.before(name)
-        if self.names[-1 - len(before) : -1] != before:
-            return False
-        earlier = set(self.names[:-1])
-        for known in self.tests:
-            earlier.discard(known)
-            if known == name:
-                return not earlier
-        return True
+    def can_repeat_all(self, name: str, estimate: bool = False) -> bool:
+        return self.durations is not None and self.durations.is_quick_before(self.positions[name], estimate)
 
-    def is_doubtful(self) -> bool:
-        """Whether a failure of the last test may come of the order."""
-        file = file_of(self.tests[self.names[-1]])
-        if file not in self.doubted and len(self.doubted) < limits.DOUBTED_FILES_MAX and not self.is_in_order():
-            self.doubted.add(file)
-        return file in self.doubted
+    def missing_before(self, name: str) -> list[str]:
+        """The tests to run between the last one and this one."""
+        begin, end, own = self.highest + 1, self.positions[name], self.files[file_of(name)]
+        missing = set(own[bisect_left(own, begin) : bisect_left(own, end)])
+        if self.durations is not None and self.can_repeat_all(name):
+            # The others are not part of this run, or have ended their process.
+            missing.update(position for position in range(begin, end) if self.durations.seconds[position])
+        return [self.names[position] for position in sorted(missing)]
+
+    def doubt(self, name: str, is_known: bool) -> dict[str, bool]:
+        """Fields for the result of the last test, if its failure may come of the order. `is_known`: an earlier run has checked it."""
+        file, position = file_of(name), self.positions[name]
+        if file not in self.doubted:
+            is_last = position == self.highest
+            if is_last and len(self.ran) > position:
+                return {}
+            repeats_all = not is_known and self.can_repeat_all(name, estimate=True)
+            if is_last and self.ran_by_file[file] > bisect_left(self.files[file], position) and not repeats_all:
+                return {}
+            self.doubted[file] = repeats_all or len(self.doubted) >= limits.DOUBTED_FILES_MAX
+        return {"doubtful": True, "shares_check": self.doubted[file]}

@@ -26,9 +26,6 @@ class NoJournal:
     def keep(self, item: pytest.Item, reports: list[pytest.TestReport]) -> None:
         pass
 
-    def keep_reordered(self, nodeid: str) -> None:
-        pass
-
     def keep_warning(self, warning: object, when: str, nodeid: str, location: object) -> None:
         pass
 

@@ -1,4 +1,6 @@
-"""Tests that build on what others of their file have left."""
+"""Tests that build on what earlier ones have left."""
+
+import json
 
 BUILDING = """
 SHOP = []
@@ -79,11 +81,11 @@ def test_only_the_last_result_reaches_the_controller(suite, keeper):
     assert (code, said.splitlines()[-1]) == (0, "{'passed': 3, 'failed': 1}")
 
 
-def test_doubts_are_bounded_by_files(suite, keeper):
+def test_checks_of_many_files_share_a_process(suite, keeper):
     suite(**{f"test_{file}": "".join(f"def test_{test}(): assert False\n" for test in range(2)) for file in range(12)})
     names = keeper.load()
     results = keeper.fork(0, 2).run(*reversed(names))
-    assert ["doubtful" in result for result in results] == [True] * 20 + [False] * 4
+    assert [result["shares_check"] for result in results] == [False] * 20 + [True] * 4
 
 
 def test_a_test_ends_its_process_or_session_only_once(suite, keeper):
@@ -105,3 +107,57 @@ def test_a_test_ends_its_process_or_session_only_once(suite, keeper):
         pass
     assert dying.wait() == 1
     assert keeper.fork(0, 2).run(names[3], in_order=True)[0]["outcome"] == "passed"
+
+
+LOCAL = {"MUSTER_ONLY_WORKER": "1"}
+
+
+def cached(folder, key):
+    return json.loads((folder / ".pytest_cache/v/muster" / key).read_text())
+
+
+def cache(folder, key, values):
+    (folder / ".pytest_cache/v/muster").mkdir(parents=True)
+    (folder / ".pytest_cache/v/muster" / key).write_text(json.dumps(values))
+
+
+def shop(suite):
+    return suite(
+        shop="GOODS = []",
+        test_a="import shop\ndef test_open(): shop.GOODS.append(1)\ndef test_not_in_this_run(): shop.GOODS.clear()",
+        test_b="import shop\ndef test_sell(): assert shop.GOODS",
+        test_c="def test_broken(): assert False",
+    )
+
+
+def test_earlier_files_run_again_and_the_finding_is_kept(suite, keeper):
+    folder = shop(suite)
+    cache(folder, "ordered_files", ["test_b.py"])
+    opening, _, *failing = keeper.load(env=LOCAL)
+    first, second, checker = (keeper.fork(slot, 3) for slot in range(3))
+    first.run(opening)
+    assert [result["shares_check"] for result in second.run(*failing)] == [True, True]
+    assert [result["outcome"] for result in checker.run(*failing, in_order=True)] == ["passed", "failed"]
+    assert [runner.stop() for runner in (first, second, checker)] == [0, 0, 0]
+    keeper.finish()
+    assert cached(folder, "dependent_files") == ["test_b.py"]
+    assert cached(folder, "confirmed_failures") == ["('test_c.py::test_broken', 1, 'assert False')"]
+
+
+def test_a_confirmed_failure_is_final(suite, keeper):
+    cache(shop(suite), "confirmed_failures", ["('test_c.py::test_broken', 1, 'assert False')"])
+    names = keeper.load(env=LOCAL)
+    assert ["doubtful" in result for result in keeper.fork(0, 2).run(*names[2:])] == [True, False]
+
+
+def test_a_dependent_file_joins_the_earlier_ones(suite, keeper):
+    cache(shop(suite), "dependent_files", ["test_b.py"])
+    keeper.load(env=LOCAL)
+    assert [row["mark"] for row in keeper.rows()] == ["order", "order", "order", ""]
+
+
+def test_slow_earlier_files_are_not_repeated(suite, keeper):
+    slow = "import time, pytest\n@pytest.mark.parametrize('n', range(100))\ndef test_slow(n): time.sleep(0.1)"
+    suite(test_a=slow, test_b="def test_broken(): assert False")
+    names = keeper.load(env=LOCAL)
+    assert "doubtful" not in keeper.fork(0, 2).run(names[0], names[-1])[1]

@@ -117,6 +117,9 @@ pub struct TestResult {
     /// The test failed without the tests that are listed before it. It must run once more, after them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub doubtful: bool,
+    /// The doubtful test may be checked in one process with such tests of other files.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub shares_check: bool,
     /// Reason why the framework has ended its session; no more tests may run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stop: String,

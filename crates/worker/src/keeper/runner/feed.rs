@@ -143,7 +143,7 @@ impl Keeper {
             .iter()
             .zip(paths)
             .map(|(start, (output, metrics))| {
-                let in_order = self.runners.doubtful.contains(&(run, start.token));
+                let in_order = self.runners.doubtful.contains_key(&(run, start.token));
                 let traceparent = self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start));
                 Item { token: start.token, item: start.item.clone(), output, metrics, in_order, others, traceparent }
             })

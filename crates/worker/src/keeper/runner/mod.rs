@@ -45,7 +45,8 @@ pub(super) struct Runners {
     /// Tokens of tests that were handed to a runner but must no longer run.
     revoked: BTreeSet<u64>,
     /// Runs and tokens of tests that run once more, after the tests that are listed before them.
-    doubtful: BTreeSet<(u64, u64)>,
+    /// The value is true if the check shares its process with other files.
+    doubtful: BTreeMap<(u64, u64), bool>,
     pub(super) suites: Suites,
 }
 
@@ -90,7 +91,7 @@ impl Runners {
         self.suites.forget(run);
         self.drained.remove(&run);
         self.groups_that_go_on.retain(|(of, _)| *of != run);
-        self.doubtful.retain(|(of, _)| *of != run);
+        self.doubtful.retain(|(of, _), _| *of != run);
     }
 
     /// Notes that the run has no more tests to lease.

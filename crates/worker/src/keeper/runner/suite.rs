@@ -71,6 +71,11 @@ impl Suites {
         self.known.get(&run).map_or(0, |suite| suite.waiting.len())
     }
 
+    /// Returns the waiting tests of a run.
+    pub(super) fn tests_of(&self, run: u64) -> impl Iterator<Item = &Start> {
+        self.known.get(&run).into_iter().flat_map(|suite| suite.waiting.values())
+    }
+
     fn take_run(&mut self, run: u64) -> Vec<Start> {
         let waiting = self.known.get_mut(&run).map(|suite| std::mem::take(&mut suite.waiting)).unwrap_or_default();
         for start in waiting.values() {

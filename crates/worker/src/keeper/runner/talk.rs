@@ -186,7 +186,7 @@ impl Keeper {
             template.deaths = 0;
         }
         let test = (current.start.task.unwrap_or_default().run, result.token);
-        if result.doubtful && !current.revoked && self.runners.doubtful.insert(test) {
+        if result.doubtful && !current.revoked && self.runners.doubtful.insert(test, result.shares_check).is_none() {
             self.queue.push_back(Start { isolate: true, ..current.start });
             return;
         }
