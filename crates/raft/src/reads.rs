@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ReadPolicy;
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::sync::{mpsc, oneshot};
 
@@ -100,7 +101,14 @@ impl Confirming {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => {
                 let (Some(id), Some(node)) = (to.leader_id, to.leader_node) else { return Err(ReadError::NoLeader) };
-                self.ask_leader(id, node).await
+                // A leader that hangs closes no connection, and all later reads would wait behind this one.
+                let mut metrics = self.raft.server_metrics();
+                let replaced = metrics.wait_until(|now| now.current_leader.is_some_and(|leader| leader != id));
+                tokio::select! {
+                    biased;
+                    answer = self.ask_leader(id, node) => answer,
+                    Ok(_) = replaced => Box::pin(self.confirm()).await,
+                }
             }
             Err(RaftError::APIError(other)) => Err(ReadError::Unconfirmed(other.to_string())),
             Err(RaftError::Fatal(_)) => Err(ReadError::ShuttingDown),

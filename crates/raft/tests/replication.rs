@@ -3,6 +3,8 @@
 
 #[path = "replication/cut_logs.rs"]
 mod cut_logs;
+#[path = "replication/hung_leader.rs"]
+mod hung_leader;
 #[path = "replication/late_votes.rs"]
 mod late_votes;
 #[path = "common/net.rs"]
