@@ -7,6 +7,8 @@ use parking_lot::Mutex;
 
 /// Number of durations that are kept.
 const KEPT_MAX: usize = 1_000;
+/// Number of durations that show the current speed of the disk.
+const RECENT: usize = 16;
 
 static TIMES: Mutex<VecDeque<Duration>> = Mutex::new(VecDeque::new());
 
@@ -23,4 +25,9 @@ pub fn fsync_p99() -> Option<Duration> {
     let mut times: Vec<Duration> = TIMES.lock().iter().copied().collect();
     let rank = (times.len() * 99).div_ceil(100).checked_sub(1)?;
     Some(*times.select_nth_unstable(rank).1)
+}
+
+/// Returns the shortest of the latest appends. Longer ones also waited for the fsync before theirs.
+pub(crate) fn shortest_recent() -> Duration {
+    TIMES.lock().iter().rev().take(RECENT).min().copied().unwrap_or_default()
 }

@@ -135,6 +135,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         fail::fail_point!("raft-before-vote");
+        if self.check(self.wal.pointers())?.vote.is_some_and(|saved| saved.leader_id == vote.leader_id) {
+            // Raft needs only term and candidate on disk; the news that the candidate has won can wait.
+            return self.check(self.wal.save_vote_lazily(vote));
+        }
         let (votes, copy) = (self.votes.clone(), *vote);
         // Both writes run at the same time, because an election waits for both.
         let outside = async { self.check(blocking(move || votes.save(&copy)).await.flatten()) };
@@ -178,6 +182,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         fail::fail_point!("raft-before-purge");
-        self.durably(|done| self.wal.purge(&log_id, done)).await
+        if self.check(self.wal.pointers())?.last < Some(log_id) {
+            // A snapshot of the leader replaces the whole log.
+            return self.durably(|done| self.wal.purge(&log_id, done)).await;
+        }
+        // Waiting would stop heartbeats, and a lost purge only leaves the log longer.
+        let failure = self.failure.clone();
+        let done = Completion::new(move |result: io::Result<()>| {
+            if let Err(error) = result {
+                failure.record(explain(&error));
+            }
+        });
+        self.check(self.wal.purge(&log_id, done))
     }
 }

@@ -17,6 +17,7 @@ pub(crate) struct Pace(u32);
 
 impl Pace {
     pub(crate) const USUAL: Self = Self(100);
+    pub(crate) const SLOWEST: Self = Self(PACE_MAX_PERCENT);
 
     /// Returns the pace that makes `timeout` two and a half times as long as `wait`, if it is shorter.
     pub(crate) fn fitting(wait: Duration, timeout: Duration) -> Self {
@@ -117,8 +118,8 @@ impl Delays {
             }
         }
         let [longest, second] = self.newer;
-        // One pause of this process delays the answers of all peers, and must count once.
-        let same_pause = self.longest_ended.is_some_and(|ended| now.saturating_duration_since(ended) < wait / 2);
+        // One pause or outage delays many answers, and must count once. TCP delivers them at different times.
+        let same_pause = self.longest_ended.is_some_and(|ended| now.saturating_duration_since(ended) < wait * 9 / 10);
         self.newer = [longest.max(wait), if same_pause { second } else { second.max(wait.min(longest)) }];
         if wait > longest {
             self.longest_ended = Some(now);
@@ -174,6 +175,14 @@ mod tests {
         delays.note(MS, begun + 3 * half);
         assert_eq!(delays.longest(), 200 * MS);
         delays.note(MS, begun + 9 * half);
+        assert_eq!(delays.longest(), Duration::ZERO);
+    }
+
+    #[test]
+    fn answers_after_an_outage_count_once() {
+        let (mut delays, begun) = (Delays::default(), Instant::now());
+        delays.note(400 * MS, begun + 400 * MS);
+        delays.note(900 * MS, begun + 1_000 * MS);
         assert_eq!(delays.longest(), Duration::ZERO);
     }
 

@@ -35,6 +35,8 @@ pub(crate) trait Wal: Send + Sync + 'static {
     fn append(&self, entries: Vec<Entry>, done: Completion) -> io::Result<()>;
     /// Replaces the vote.
     fn save_vote(&self, vote: &Vote, done: Completion) -> io::Result<()>;
+    /// Replaces the vote. This becomes durable with the next write.
+    fn save_vote_lazily(&self, vote: &Vote) -> io::Result<()>;
     /// Stores how far entries are committed. This becomes durable with the next write.
     fn save_committed(&self, committed: &LogId) -> io::Result<()>;
     /// Drops all entries after this one.
@@ -174,6 +176,10 @@ impl Wal for RaftLogWal {
 
     fn save_vote(&self, vote: &Vote, done: Completion) -> io::Result<()> {
         self.write("save the vote in", done, |log| log.save_vote(WalVote(*vote)).map(drop))
+    }
+
+    fn save_vote_lazily(&self, vote: &Vote) -> io::Result<()> {
+        self.with("save the vote in", |log| log.save_vote(WalVote(*vote)).map(drop))
     }
 
     fn save_committed(&self, committed: &LogId) -> io::Result<()> {

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Dial;
+use super::heartbeats::Durable;
 use super::pool::Pool;
 use super::probes::SharedLogs;
 use super::refusals::Refusals;
@@ -41,6 +42,7 @@ pub(crate) struct LocalNode {
     pub(super) pool: Pool,
     pub(super) refusals: Refusals,
     pub(super) shared_logs: SharedLogs,
+    pub(super) durable: Durable,
     /// Answer times of the peers.
     delays: Mutex<Delays>,
     /// The longest election timeout, as configured.
@@ -78,6 +80,7 @@ impl LocalNode {
             stood: Mutex::default(),
             pool: Pool::default(),
             shared_logs: SharedLogs::default(),
+            durable: Durable::default(),
             refusals: Refusals::default(),
             delays: Mutex::default(),
             election,
@@ -139,17 +142,30 @@ impl LocalNode {
 
     /// Records how long something took that timeouts wait for.
     pub(crate) fn waited(&self, took: Duration) {
+        let leads = self.raft().is_some_and(Raft::is_leader);
+        if leads && took > Pace::SLOWEST.stretch(self.election) {
+            // An outage that no pace would bridge. Longer timeouts would only delay the next failover.
+            return;
+        }
         let longest = {
             let mut delays = self.delays.lock();
             delays.note(took, std::time::Instant::now());
             delays.longest()
         };
+        // Heartbeats do not wait for the disk, but the votes of the next election will.
+        let longest = longest.max(crate::fsync_times::shortest_recent());
         // However long the election timeout is, a heartbeat must be answered before it is given up.
         let fitting = Pace::fitting(longest, self.election.min(2 * ANSWER_PATIENCE * self.heartbeat));
         // The leader sets the pace for all nodes. A node without a leader may only make its own timeouts longer.
-        if fitting > pace::pace() || self.raft().is_some_and(Raft::is_leader) {
+        if fitting > pace::pace() || leads {
             pace::set(fitting);
         }
+    }
+
+    /// Takes the pace of the leader. This node's own measurements may be from a time when it was cut off.
+    pub(super) fn follow_pace(&self, pace: Pace) {
+        *self.delays.lock() = Delays::default();
+        pace::set(pace);
     }
 
     /// Records the newest format of log entries that a peer reads.

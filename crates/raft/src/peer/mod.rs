@@ -17,12 +17,14 @@
 //! large message never delays a small one. Every connection begins with a greeting: both sides say who they are and
 //! whom they expect. A stream to the wrong node, the wrong cluster or an earlier incarnation carries nothing.
 
+mod appends;
 pub(crate) mod bootstrap;
 mod calls;
 pub(crate) mod catch_up;
 pub(crate) mod client;
 pub(crate) mod frames;
 pub(crate) mod handshake;
+mod heartbeats;
 pub(crate) mod link;
 pub(crate) mod local_node;
 pub(crate) mod messages;

@@ -4,28 +4,22 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{FutureExt, StreamExt};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest};
-use tokio::io::AsyncWriteExt;
-use tokio::sync::mpsc;
+use openraft::raft::{TransferLeaderRequest, VoteRequest};
 
 use super::frames::{self, Frame};
 use super::link::{Reader, Writer, halves};
 use super::local_node::LocalNode;
 use super::messages::{
-    Append, Appended, Framed, Hello, Purpose, ReadIndex, ReadIndexAsked, Refused, Transfer, Transferred, VoteAnswer,
-    VoteAsked, VoteRecord, log_id, position_record,
+    Framed, Hello, Purpose, ReadIndex, ReadIndexAsked, Refused, Transfer, Transferred, VoteAnswer, VoteAsked,
+    VoteRecord, log_id, position_record,
 };
-use super::{Dialled, transfer, vote_guard};
+use super::{Dialled, appends, transfer, vote_guard};
 use crate::blocking::blocking;
-use crate::limits::{
-    APPENDS_IN_FLIGHT_MAX, PEER_CHECK_MS, PEER_CONNECT_MS_MAX, PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX,
-};
-use crate::pace::{self, Pace};
+use crate::limits::{PEER_CHECK_MS, PEER_CONNECT_MS_MAX, PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX};
 use crate::state_machine::{Raft, Shared};
-use crate::type_config::{TypeConfig, Vote};
+use crate::type_config::Vote;
 
 /// Serves one connection until it ends. The caller has already read its [`super::PEER_MAGIC`].
 pub(crate) async fn serve(me: Arc<LocalNode>, shared: Arc<Shared>, caller: Dialled) -> io::Result<()> {
@@ -48,7 +42,7 @@ pub(crate) async fn serve(me: Arc<LocalNode>, shared: Arc<Shared>, caller: Diall
     let serving = async {
         match hello.purpose() {
             Purpose::Ask => Ok(()),
-            Purpose::Append => appends(&raft, me.clone(), reader, writer).await,
+            Purpose::Append => appends::serve(&raft, me.clone(), reader, writer).await,
             Purpose::Control => questions(&raft, &me, reader, writer).await,
             Purpose::Snapshot => transfer::receive(&raft, &shared, hello.from, reader, writer).await,
         }
@@ -63,73 +57,6 @@ pub(crate) async fn serve(me: Arc<LocalNode>, shared: Arc<Shared>, caller: Diall
         served = serving => served,
         () = removed => Ok(()),
     }
-}
-
-/// Passes requests to the core as they arrive, and answers them in order.
-async fn appends(raft: &Raft, me: Arc<LocalNode>, reader: Reader, mut writer: Writer) -> io::Result<()> {
-    // For each request: the leader's vote, its commit position and its pace.
-    let (told, mut commits) = mpsc::channel(2 * APPENDS_IN_FLIGHT_MAX);
-    let heard = me.clone();
-    let requests = futures::stream::unfold((reader, heard, told), |(mut reader, me, told)| async move {
-        match next_append(&mut reader).await {
-            Ok(request) => {
-                let (request, pace) = request?;
-                me.heard();
-                // The receiver lives as long as the answers are sent.
-                let _ = told.send((request.vote, request.leader_commit, pace)).await;
-                Some((request, (reader, me, told)))
-            }
-            Err(error) => {
-                tracing::debug!(%error, "a connection for entries is broken");
-                None
-            }
-        }
-    });
-    let mut answers = std::pin::pin!(raft.stream_append(requests));
-    let mut bytes = Vec::new();
-    let mut next = answers.next().await;
-    while let Some(answer) = next {
-        let answer = answer.map_err(io::Error::other)?;
-        if let (Ok(matched), Ok((vote, commit, pace))) = (&answer, commits.try_recv()) {
-            // Only now it is certain that the sender is the leader.
-            pace::set(pace);
-            me.vote_guard.matched(*matched, &vote, commit);
-        }
-        bytes.clear();
-        frames::encode(&appended(&answer), &mut bytes);
-        writer.write_all(&bytes).await?;
-        next = match answers.next().now_or_never() {
-            Some(ready) => ready,
-            None => {
-                writer.flush().await?;
-                answers.next().await
-            }
-        };
-    }
-    writer.flush().await
-}
-
-async fn next_append(reader: &mut Reader) -> io::Result<Option<(AppendEntriesRequest<TypeConfig>, Pace)>> {
-    let Some(frame) = frames::next(reader, PEER_FRAME_BYTES_MAX).await? else { return Ok(None) };
-    let append: Append = frame.message()?;
-    let entries: Result<Vec<_>, String> = append.entries.into_iter().map(|entry| entry.into_entry()).collect();
-    let request = AppendEntriesRequest {
-        vote: Vote::from(&append.vote),
-        prev_log_id: log_id(append.prev.as_ref()),
-        leader_commit: log_id(append.commit.as_ref()),
-        entries: entries.map_err(frames::invalid)?,
-    };
-    Ok(Some((request, Pace::heard(append.slower))))
-}
-
-fn appended(answer: &StreamAppendResult<TypeConfig>) -> Appended {
-    let mut appended = Appended { slower: pace::pace().said(), ..Appended::default() };
-    match answer {
-        Ok(matched) => appended.matched = position_record(matched.as_ref()),
-        Err(StreamAppendError::Conflict(at)) => appended.conflict = position_record(Some(at)),
-        Err(StreamAppendError::HigherVote(vote)) => appended.higher = Some(VoteRecord::from(vote)),
-    }
-    appended
 }
 
 /// Answers one question after another.

@@ -81,6 +81,10 @@ impl Wal for MoodyWal {
         self.inner.save_vote(vote, done)
     }
 
+    fn save_vote_lazily(&self, vote: &Vote) -> io::Result<()> {
+        self.inner.save_vote_lazily(vote)
+    }
+
     fn save_committed(&self, committed: &LogId) -> io::Result<()> {
         self.inner.save_committed(committed)
     }
@@ -90,7 +94,12 @@ impl Wal for MoodyWal {
     }
 
     fn purge(&self, upto: &LogId, done: Completion) -> io::Result<()> {
-        self.inner.purge(upto, done)
+        if *self.mood.lock() != Mood::Hanging {
+            return self.inner.purge(upto, done);
+        }
+        self.held.lock().push(done);
+        self.holding.notify_one();
+        self.inner.purge(upto, Completion::new(|result| result.unwrap()))
     }
 
     fn close(&self) -> io::Result<()> {
@@ -100,6 +109,11 @@ impl Wal for MoodyWal {
 
 async fn moody() -> (TempDir, Arc<MoodyWal>, RaftHandle) {
     let dir = tempfile::tempdir().unwrap();
+    let (wal, node) = moody_in(&dir).await;
+    (dir, wal, node)
+}
+
+async fn moody_in(dir: &TempDir) -> (Arc<MoodyWal>, RaftHandle) {
     let mut opened = open(&options(dir.path()), Role::Alone).unwrap();
     let wal = Arc::new(MoodyWal {
         inner: opened.wal.clone(),
@@ -110,7 +124,7 @@ async fn moody() -> (TempDir, Arc<MoodyWal>, RaftHandle) {
     });
     opened.wal = wal.clone();
     let node = start_with(options(dir.path()), opened, Role::Alone).await.unwrap();
-    (dir, wal, node)
+    (wal, node)
 }
 
 /// Gives the consensus core and the state machine time to finish their pending work.
@@ -218,4 +232,27 @@ async fn oversized_or_late_proposal_refused() {
     node.clone().shutdown().await.unwrap();
     let error = node.propose(open_run(1)).await.unwrap_err();
     assert!(matches!(error, ProposeError::ShuttingDown), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_election_syncs_its_vote_once() {
+    let (dir, _, node) = moody().await;
+    node.shutdown().await.unwrap();
+    let (wal, node) = moody_in(&dir).await;
+    assert_eq!(wal.writes.load(Ordering::SeqCst), 2, "the vote, and the first entry of the term");
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_purge_blocks_nothing_but_may_fail() {
+    let (_dir, wal, node) = moody().await;
+    propose_runs(&node, 0..3).await;
+    node.snapshot().await.unwrap();
+    wal.set(Mood::Hanging);
+    node.raft().trigger().purge_log(1).await.unwrap();
+    wal.holding.notified().await;
+    tokio::time::timeout(std::time::Duration::from_secs(30), settle(&node)).await.expect("the core goes on");
+    wal.held.lock().remove(0).complete(Err(io::ErrorKind::StorageFull.into()));
+    assert!(node.failed().await.to_string().contains("free some space"));
+    node.shutdown().await.unwrap();
 }
