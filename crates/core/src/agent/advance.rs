@@ -5,7 +5,9 @@ use muster_proto::v1::{Credits as CreditsMessage, Heartbeat, Lease, Started};
 
 use super::credits::Waiting;
 use super::lease_table::{HeldLease, Stage};
-use super::limits::{REPORT_WAIT_MS, REPORT_WAIT_MS_MAX, STARTED_DELAY_MS};
+use super::limits::{
+    QUEUE_PER_SLOT_MAX, REPORT_PASSED_WAIT_MS_MAX, REPORT_WAIT_MS, REPORT_WAIT_MS_MAX, STARTED_DELAY_MS,
+};
 use super::{Action, Agent, Link, Phase};
 
 impl Agent {
@@ -181,7 +183,8 @@ impl Agent {
         }
         let each_us = self.credits.estimate_us(0).unwrap_or(0);
         let queued_ms = (queued as u64).saturating_mul(each_us) / slots / 1_000;
-        (queued_ms / 4).clamp(REPORT_WAIT_MS, REPORT_WAIT_MS_MAX)
+        let is_routine = queued as u64 > slots * u64::from(QUEUE_PER_SLOT_MAX) && !self.outbox.has_failure();
+        (queued_ms / 4).clamp(REPORT_WAIT_MS, if is_routine { REPORT_PASSED_WAIT_MS_MAX } else { REPORT_WAIT_MS_MAX })
     }
 
     pub(super) fn next_due_ms(&self) -> Option<u64> {

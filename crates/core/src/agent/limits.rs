@@ -22,6 +22,8 @@ pub const REPORT_WAIT_MS: u64 = 4;
 /// Maximum time that a report may wait for others. The wait is a quarter of each slot's queued work, within these two
 /// limits.
 pub const REPORT_WAIT_MS_MAX: u64 = 20;
+/// The same for passed tests, while more are queued than `QUEUE_PER_SLOT_MAX`. Only suites queue that many.
+pub const REPORT_PASSED_WAIT_MS_MAX: u64 = 100;
 /// Most reports in one batch.
 pub const REPORTS_BATCH_MAX: usize = 1_024;
 /// Largest batch of reports, encoded.

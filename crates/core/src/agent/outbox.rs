@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use muster_proto::Message;
-use muster_proto::v1::{AttemptReport, Reports};
+use muster_proto::v1::{AttemptReport, Outcome, Reports};
 
 use super::limits::{REPORTS_BATCH_BYTES_MAX, REPORTS_BATCH_MAX};
 
@@ -12,6 +12,7 @@ use super::limits::{REPORTS_BATCH_BYTES_MAX, REPORTS_BATCH_MAX};
 pub(super) struct Outbox {
     waiting: VecDeque<AttemptReport>,
     waiting_since_ms: u64,
+    has_failure: bool,
     in_flight: Option<Reports>,
     sent_on_this_stream: bool,
     next_seq: u64,
@@ -22,8 +23,15 @@ impl Outbox {
     pub(super) fn push(&mut self, now_ms: u64, report: AttemptReport) {
         if self.waiting.is_empty() {
             self.waiting_since_ms = now_ms;
+            self.has_failure = false;
         }
+        self.has_failure |= !matches!(report.outcome(), Outcome::Passed | Outcome::Skipped);
         self.waiting.push_back(report);
+    }
+
+    /// Returns true if a waiting report may cause a retry or stop its run.
+    pub(super) fn has_failure(&self) -> bool {
+        self.has_failure
     }
 
     /// Sends every unacknowledged report again, because the stream is new.

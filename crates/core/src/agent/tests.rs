@@ -240,6 +240,17 @@ fn reports_are_batched_under_queue() {
 }
 
 #[test]
+fn only_passed_tests_wait_longer() {
+    let mut agent = working(1, 100);
+    say(&mut agent, 0, leases(1..=100));
+    feed(&mut agent, 10, Input::Exited { token: 1, wall_us: 900_000 });
+    feed(&mut agent, 10, ended(1, Outcome::Passed));
+    assert_eq!(batches(&feed(&mut agent, 10 + REPORT_WAIT_MS_MAX, Input::Tick)), []);
+    feed(&mut agent, 40, Input::Exited { token: 2, wall_us: 900_000 });
+    assert_eq!(outcomes(&feed(&mut agent, 40, ended(2, Outcome::Failed))).len(), 2);
+}
+
+#[test]
 fn report_wait_shrinks_with_the_queue() {
     let mut agent = working(1, 100);
     say(&mut agent, 0, leases(1..=3));

@@ -21,7 +21,9 @@ use super::spawn::failed;
 use super::state::{Keeper, Now, Slot};
 use super::sys::{child_signals, keep_descriptors_to_ourselves, reap};
 use super::{Options, complain};
-use crate::limits::{DELIVER_QUEUE_PER_SLOT_MIN, DELIVER_WAIT_MS, WATCH_MS};
+use crate::limits::{
+    DELIVER_DEEP_PER_SLOT_MIN, DELIVER_DEEP_WAIT_MS, DELIVER_QUEUE_PER_SLOT_MIN, DELIVER_WAIT_MS, WATCH_MS,
+};
 use crate::spool::{Header, SpoolWriter};
 use crate::system::cgroup;
 use crate::system::clock;
@@ -381,7 +383,9 @@ impl Keeper {
     fn tell(&mut self, now: Now) -> io::Result<()> {
         let busy = self.unspooled.is_empty() && self.waiting() >= self.slots.len() * DELIVER_QUEUE_PER_SLOT_MIN;
         if busy && self.link.wants_to_write() {
-            let at = *self.deliver_at_ms.get_or_insert(now.monotonic_ms + DELIVER_WAIT_MS);
+            let is_deep = self.waiting() - self.queue.len() >= self.slots.len() * DELIVER_DEEP_PER_SLOT_MIN;
+            let wait_ms = if is_deep { DELIVER_DEEP_WAIT_MS } else { DELIVER_WAIT_MS };
+            let at = *self.deliver_at_ms.get_or_insert(now.monotonic_ms + wait_ms);
             if now.monotonic_ms < at {
                 return Ok(());
             }

@@ -2,12 +2,14 @@
 //! invalid data, is disconnected, and the owner of its process kills it.
 
 use std::io;
+use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
 use bytes::BytesMut;
 use muster_frameworks::runner_protocol::{Hello, KeeperMessage, RunnerMessage, frame};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, read, write};
 
 use super::super::complain;
@@ -69,7 +71,10 @@ impl Hub {
 
     /// Accepts new connections and returns all messages received, in order for each connection.
     pub(super) fn receive(&mut self) -> io::Result<Vec<Incoming>> {
-        self.accept()?;
+        // Even a failing accept creates a socket, which costs several times as much as asking.
+        if poll(&mut [PollFd::new(&self.listener, PollFlags::IN)], Some(&Timespec::default())) != Ok(0) {
+            self.accept()?;
+        }
         let mut heard = Vec::new();
         for connection in &mut self.connections {
             connection.flush();
@@ -153,11 +158,13 @@ impl Connection {
 
     fn receive(&mut self, key: &str, heard: &mut Vec<Incoming>) {
         while self.open {
-            let start = self.read.len();
-            self.read.resize(start + READ_BYTES, 0);
-            let result = read(&self.socket, &mut self.read[start..]);
+            // This runs for every test, so the buffer is not cleared first.
+            let mut buffer = [MaybeUninit::uninit(); READ_BYTES];
+            let result = read(&self.socket, &mut buffer).map(|(bytes, _)| {
+                self.read.extend_from_slice(bytes);
+                bytes.len()
+            });
             let received = *result.as_ref().unwrap_or(&0);
-            self.read.truncate(start + received);
             match result {
                 Ok(0) => self.open = false,
                 Ok(_) => self.parse(key, heard),
