@@ -88,3 +88,33 @@ fn ended_run_repeats_its_exit_code() {
         }
     }
 }
+
+#[test]
+fn last_event_has_the_verdict_of_the_end() {
+    let Some(suite) = Suite::new(&[("conftest.py", CONFTEST), ("test_a.py", "def test_a(): pass")]) else { return };
+    suite.muster(&["--output", "json", "--", "--limit=high"]).exits(1).says(r#""verdict":"failed""#);
+}
+
+#[test]
+fn plugin_can_set_the_exit_code_to_zero() {
+    let conftest = "def pytest_sessionfinish(session): session.exitstatus = 0";
+    let tests = "import os\ndef test_fails(): assert False\ndef test_dies(): os._exit(1)\n";
+    for slots in ["1", "2"] {
+        let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+        for selected in ["fails", "nothing"] {
+            suite.muster(&["--slots", slots, "-k", selected]).exits(0).says("a plugin set pytest's exit code to 0");
+        }
+        // Plain pytest would have died, too.
+        suite.muster(&["--slots", slots]).exits(1);
+    }
+}
+
+#[test]
+fn session_without_tests_has_its_end() {
+    let conftest = "def pytest_unconfigure(): open('ended', 'w').write('yes')";
+    for (tests, code) in [("", 4), ("import missing", 2)] {
+        let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+        suite.muster(&["--slots", "2"]).exits(code);
+        assert_eq!(suite.sandbox.read("ended"), "yes");
+    }
+}

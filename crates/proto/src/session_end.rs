@@ -5,6 +5,9 @@ use crate::version::SESSION_END_FORMAT;
 /// First word of the last line.
 const MARK: &str = "muster-end";
 
+/// Exit code of a session with failed tests, whose exit status a plugin has set to 0. Only without a cluster.
+pub const FORGIVEN: i32 = 86;
+
 /// Result of one pytest session at its end.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SessionEnd {

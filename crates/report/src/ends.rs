@@ -2,7 +2,7 @@
 //! run there whose tests all passed.
 
 use muster_proto::layout::SESSION_END_INDEX;
-use muster_proto::session_end::SessionEnd;
+use muster_proto::session_end::{FORGIVEN, SessionEnd};
 use muster_proto::v1::{CancelReason, OutputRequest, RunSummary, Verdict};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -45,7 +45,7 @@ impl BadEnd {
             return Some(Self { failed: false, text, printed: String::new() });
         };
         let last = &end.printed[end.printed.len().saturating_sub(PRINTED_BYTES_MAX)..];
-        (end.exit_code > 0).then(|| Self {
+        (![0, FORGIVEN].contains(&end.exit_code)).then(|| Self {
             failed: true,
             text: format!("pytest failed on {worker} after its last test, with exit code {}.", end.exit_code),
             printed: sanitise::lines(last, Colours::Drop).map(|line| line + "\n").collect(),

@@ -181,8 +181,9 @@ impl<'a> Follow<'a> {
                     }
                 }
                 Box::pin(self.finish_on_workers(&run)).await;
+                let run = Box::new(self.reporting.judged(&run));
                 let code = self.reporting.finish(self.context, &run).await;
-                crate::traces::export(&self.context.place, &self.run_id).await;
+                crate::traces::export(&self.context.place, &self.run_id, run.verdict()).await;
                 linger(&self.session, &self.interrupts, &self.run_id).await;
                 self.session.leave().await;
                 Ok(code)

@@ -10,7 +10,7 @@ use muster_proto::v1::{ListTasksRequest, RunOptions, RunSummary, Verdict};
 use super::Context;
 use super::outputs::{self, is_framework};
 use crate::args::run::ReportArgs;
-use crate::exit_code::{COLLECT, Failure, INCOMPLETE};
+use crate::exit_code::{COLLECT, FAILED, Failure, INCOMPLETE, OK};
 use crate::host::Reader;
 use crate::limits::JUNIT_OUTPUT_BYTES_MAX;
 use crate::out;
@@ -85,16 +85,27 @@ impl Reporting {
         }
     }
 
-    /// Prevents a successful exit code, regardless of the results; `line` gives the reason.
+    /// Prevents a successful exit code, regardless of the results; `line` gives the reason. With the code 0, the
+    /// framework accepts the failed tests instead.
     pub(crate) fn spoil(&mut self, code: u8, line: String) {
         self.spoiled.push((code, line));
+    }
+
+    /// Returns the run with the verdict `failed` if its framework failed after the last test.
+    pub(crate) fn judged(&self, run: &RunSummary) -> RunSummary {
+        let mut run = run.clone();
+        if run.verdict() == Verdict::Passed && self.spoiled.iter().any(|(code, _)| *code == FAILED) {
+            run.set_verdict(Verdict::Failed);
+        }
+        run
     }
 
     /// Sends the end of the run to the reports, writes the JUnit file, and returns the exit code. That is the run's own
     /// code, unless a requested report or the end of the framework has a worse problem.
     pub(crate) async fn finish(mut self, context: &Context, run: &RunSummary) -> u8 {
+        let run = &self.judged(run);
         self.reports.tell(Event::Ended(run));
-        let mut spoiled = std::mem::take(&mut self.spoiled);
+        let (forgiven, mut spoiled): (Vec<_>, Vec<_>) = self.spoiled.drain(..).partition(|(code, _)| *code == OK);
         spoiled.extend(self.reports.broken().iter().map(|line| (INCOMPLETE, line.clone())));
         if let Some((junit, path)) = self.junit.take()
             && let Err(failure) = write_junit(context, junit, run).await
@@ -104,6 +115,10 @@ impl Reporting {
         for (_, line) in &spoiled {
             out::complain(line);
         }
+        if let Some((_, line)) = forgiven.first().filter(|_| spoiled.is_empty() && has_only_plain_failures(run)) {
+            out::complain(line);
+            return OK;
+        }
         let not_built = spoiled.iter().any(|(code, _)| *code == COLLECT);
         match (run.exit_code(), spoiled.iter().map(|(code, _)| *code).min()) {
             (code, _) if not_built && !matches!(code, 124 | 130) => COLLECT,
@@ -112,6 +127,13 @@ impl Reporting {
             (code, _) => code,
         }
     }
+}
+
+/// Returns true if the run failed, and its framework has seen every reason for that.
+fn has_only_plain_failures(run: &RunSummary) -> bool {
+    let ledger = run.ledger.unwrap_or_default();
+    let unseen = ledger.crashed + ledger.timed_out + ledger.infra + ledger.unaccounted() + run.attempts_repeated;
+    run.verdict() == Verdict::Failed && !run.partial && unseen == 0
 }
 
 fn unwritable(option: &str, path: &Path, error: &std::io::Error) -> Failure {

@@ -4,7 +4,7 @@ mod exporter;
 mod spans;
 
 use muster_core::trace::{TRACE_VARIABLE, TRACEPARENT, Trace};
-use muster_proto::v1::{EnvVar, ListTasksRequest, RunOptions};
+use muster_proto::v1::{EnvVar, ListTasksRequest, RunOptions, Verdict};
 use opentelemetry::propagation::TextMapPropagator;
 use opentelemetry::trace::TraceContextExt;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
@@ -37,17 +37,18 @@ pub(crate) fn begin(options: &mut RunOptions) {
 }
 
 /// Sends the spans of an ended run. A collector's problem is a warning, and never changes the exit code.
-pub(crate) async fn export(place: &ProjectDir, run_id: &str) {
+pub(crate) async fn export(place: &ProjectDir, run_id: &str, verdict: Verdict) {
     if is_on()
-        && let Err(failure) = Box::pin(send_all(place, run_id)).await
+        && let Err(failure) = Box::pin(send_all(place, run_id, verdict)).await
     {
         out::complain(&format!("the trace of this run is missing or incomplete: {failure}"));
     }
 }
 
-async fn send_all(place: &ProjectDir, run_id: &str) -> Result<(), Failure> {
+async fn send_all(place: &ProjectDir, run_id: &str, verdict: Verdict) -> Result<(), Failure> {
     let mut reader = Reader::open(place).await?;
-    let run = reader.get(run_id).await?;
+    let mut run = reader.get(run_id).await?;
+    run.set_verdict(verdict);
     let Some(trace) = run.options.as_ref().and_then(|options| Trace::of(&options.env)) else { return Ok(()) };
     let exporter = Exporter::new().map_err(Failure::incomplete)?;
     let mut request = ListTasksRequest { run_id: run_id.to_owned(), ..Default::default() };

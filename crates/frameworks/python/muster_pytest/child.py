@@ -187,6 +187,9 @@ def give_directory(config, context):
     base = getattr(context, "basetemp", None)
     if factory is None or base is None:
         return
+    if hasattr(factory, "_exit_stack"):
+        # Directories of earlier runs are the template's to remove.
+        factory._exit_stack.pop_all()
     for name in (f"popen-gw{context.slot}", f"popen-gw{context.slot}-{context.id}"):
         mine = base / name
         try:

@@ -48,6 +48,7 @@ def run(arguments):
             plugin.runner.journal.keep_left(left + processes.threads_left(plugin.runner, pools=False))
             leave(exit_code_of_runner(plugin, code))
         processes.tell(left)
+        plugin.watch.opened.note_own(plugin.runner.words.descriptor)
     if plugin.template is not None:
         code = plugin.template.exit_code(code)
     elif not plugin.listener.done:

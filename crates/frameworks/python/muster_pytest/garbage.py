@@ -14,12 +14,19 @@ from typing import Any
 ALL, YOUNG = 2, 1
 
 
-def spare_collections(ran_tests: bool) -> None:
-    """Call after the last test. A runner keeps one full collection, or all of them if what they find can fail the run."""
+def collect_until_clean(iterations: int = 5) -> None:
+    for _ in range(iterations):
+        if not gc.collect():
+            return
+
+
+def spare_collections(ran_tests: bool, exact: bool) -> None:
+    """Call after the last test. A runner keeps one full collection, unless it is `exact` or what they find can fail the run."""
     module: Any = sys.modules.get("_pytest.unraisableexception")
     if not hasattr(module, "gc_collect_harder") or sys.implementation.name != "cpython":
         return
-    if ran_tests and any(action == "error" for action, *_ in warnings.filters):
+    if exact or (ran_tests and any(action == "error" for action, *_ in warnings.filters)):
+        module.gc_collect_harder = collect_until_clean
         return
     # The template had a full collection before it was forked.
     generations = iter([ALL] if ran_tests else [])

@@ -40,6 +40,8 @@ INCURIOUS = (
     "flaky",
     "pytest_asyncio",
     "pytest_cov",
+    "pytest_django.",
+    "pytest_mock.",
     "pytest_rerunfailures",
     "pytest_timeout",
     "xdist",

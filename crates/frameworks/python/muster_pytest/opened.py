@@ -45,6 +45,11 @@ class Opened:
     def __init__(self) -> None:
         self.before = set(filter(None, map(identity, descriptors())))
 
+    def note_own(self, descriptor: int) -> None:
+        """This one is muster's, not the suite's."""
+        if self.before:
+            self.before.update(filter(None, [identity(descriptor)]))
+
     def is_all_closed(self) -> bool:
         """Whether nothing new is open. False where that cannot be seen."""
         return bool(self.before) and self.before.issuperset(filter(None, map(identity, descriptors())))

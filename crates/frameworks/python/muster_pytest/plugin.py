@@ -146,7 +146,7 @@ class Plugin:
         if self.held is not None:
             self.held.discard()
             self.held.deaf = role == "collect"
-        if role == "collect":
+        if role == "collect" or (role == "template" and self.context.collect and not self.listing.tests):
             return True
         try:
             self.runner = self.become_template(session, why) if role == "template" else self.become_runner(session)
@@ -158,8 +158,7 @@ class Plugin:
             self.finished = True
             if self.whole:
                 self.template.end_whole(self.runner)
-        if not (self.whole or why):
-            garbage.spare_collections(ran_tests=self.runner is not None)
+        garbage.spare_collections(ran_tests=self.runner is not None, exact=bool(self.whole or why))
         return True
 
     def tell(self, session, failed, why):
@@ -177,9 +176,9 @@ class Plugin:
         listener.finish({**message, "fork": not (failed or why), "why": why})
 
     def become_template(self, session, why):
-        factory = getattr(session.config, "_tmp_path_factory", None)
-        self.context.basetemp = factory.getbasetemp() if factory is not None else None
         if not self.whole:
+            factory = getattr(session.config, "_tmp_path_factory", None)
+            self.context.basetemp = factory.getbasetemp() if factory is not None else None
             anew.lead(session)
         if why:
             handover.leave(session.config, self.context, [*self.listing.tests])

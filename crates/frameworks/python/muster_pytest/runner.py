@@ -90,12 +90,16 @@ class Runner:
         self.owed = None
         self.leftover_failed = False
         # None: everything runs in the order of the listing.
-        self.sequence = Sequence(tests, Durations(context.directory) if context.only_worker and context.directory else None)
+        self.sequence = self.new_sequence()
         self.confirmed = reordered.remembered(self.config, reordered.CONFIRMED)
         self.idle = Idle(session.config)
         self.words = self.captured = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
+
+    def new_sequence(self) -> "Sequence | None":
+        shared = self.context.only_worker and self.context.directory
+        return Sequence(self.tests, Durations(self.context.directory) if shared else None)
 
     def guard(self, words):
         """Capturing has begun, and `words` shows the stacks: both need descriptors that a test may close."""

@@ -9,6 +9,8 @@ from muster_pytest.runner import Runner, broken
 from muster_pytest.whole import WholeSession
 
 _exit = os._exit
+# Exit code: tests have failed, but a plugin has set pytest's exit status to 0.
+FORGIVEN = 86
 
 
 class Template:
@@ -111,6 +113,10 @@ class Template:
     def exit_code(self, code):
         """Failures of tests are muster's to count: only what failed besides them shows in the code."""
         counted = 0 < self.session.testsfailed <= self.failures_told
+        if code == FORGIVEN:
+            return 1
+        if code == 0 and counted and self.context.only_worker and self.context.failures_max is not None:
+            return FORGIVEN
         # 2: an option such as --stepwise has ended the session because of them.
         return 0 if counted and (code == 1 or (code == 2 and self.session.shouldstop)) else code
 

@@ -38,11 +38,13 @@ class WholeSession(Runner):
     ) -> None:
         super().__init__(session, context, tests, NoJournal())
         self.connection = connection
-        self.sequence = None
         # Those of the suite itself: Python waits for them when it exits.
         self.output = capture.Moved(session.config, context.stdio)
         capture.write_through()
         self.guard(child.show_stacks(session.config))
+
+    def new_sequence(self) -> None:
+        return None
 
     def serve(self) -> None:
         super().serve()

@@ -31,3 +31,13 @@ def test_objects_of_the_suite_are_finalized(suite, keeper, kind):
     keeper.run_all(env={"MUSTER_SLOTS": "1", "MUSTER_ONLY_WORKER": "1"})
     assert keeper.finish()[0] == 0
     assert (folder / "done").read_text() == "x"
+
+
+def test_a_suite_without_finalizers_is_not_freed(suite, keeper):
+    folder = suite(
+        test_a="def test_0(): pass",
+        sitecustomize="import atexit, gc, pathlib\natexit.register(lambda: pathlib.Path('frozen').write_text(str(gc.get_freeze_count())))",
+    )
+    keeper.run_all(env={"MUSTER_SLOTS": "1", "MUSTER_ONLY_WORKER": "1", "PYTHONPATH": str(folder)})
+    assert keeper.finish()[0] == 0
+    assert int((folder / "frozen").read_text()) > 10_000

@@ -67,7 +67,7 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
         }
         Ok(listing) => {
             loaded.printed.skip();
-            follow.loaded = stays.then_some(loaded);
+            follow.loaded = (stays || listing.items.is_empty()).then_some(loaded);
             Ok(Collected { listing, took: began.elapsed(), on: None })
         }
         Err(stopped) => {

@@ -18,7 +18,7 @@ use crate::args::needs::Need;
 use crate::cmd::draft::{Draft, Goal};
 use crate::cmd::follow::Follow;
 use crate::cmd::selection::Selected;
-use crate::exit_code::Failure;
+use crate::exit_code::{Failure, OK};
 use crate::host::ProjectDir;
 use crate::report::sanitise;
 
@@ -43,7 +43,7 @@ impl Request {
 pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -> Result<Selected, Failure> {
     let collected = load(draft).await?;
     let (Listing { header, items, .. }, options) = (&collected.listing, draft.options().clone());
-    let done = accept(draft.follow().await?, &collected.listing, &options)?;
+    let done = accept(draft.follow().await?, &collected.listing, &options).await?;
     let group_by = match header.one_process.is_empty() {
         true => request.group_by.or_as_distributed(&header.dist),
         false => GroupBy::Suite,
@@ -100,12 +100,19 @@ pub(crate) fn still_there(tasks: Vec<TaskSpec>, listed: &[TaskSpec]) -> (Vec<Tas
 }
 
 /// Applies a listing to the reports and to the end of the run. If there is no test to run, the reports say why.
-fn accept(follow: &mut Follow<'_>, listing: &Listing, options: &RunOptions) -> Result<Done, Failure> {
+async fn accept(follow: &mut Follow<'_>, listing: &Listing, options: &RunOptions) -> Result<Done, Failure> {
     let forks = options.runner.as_ref().is_some_and(|spec| spec.fork);
     follow.ends.must_be_known = listing.header.end_can_fail;
     follow.reporting.listed(listing, &junit_here(&listing.header, options))?;
     let judged = verdict::judge(listing, forks, &mut follow.reporting.reports);
-    judged.inspect_err(|_| follow.reporting.nothing_run(follow.context, listing))
+    let Err(mut failure) = judged else { return judged };
+    follow.reporting.nothing_run(follow.context, listing);
+    if let Some(loaded) = follow.loaded.take()
+        && loaded.accepts_no_tests(&follow.session, &follow.interrupts, &mut follow.reporting.reports).await
+    {
+        failure = Failure { code: OK, message: format!("{failure}; a plugin set pytest's exit code to 0") };
+    }
+    Err(failure)
 }
 
 /// Returns the path of the JUnit file that pytest was asked to write, as a path on this machine.

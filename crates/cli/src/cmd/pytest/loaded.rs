@@ -5,10 +5,11 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use muster_proto::session_end::FORGIVEN;
 use muster_proto::v1::RunnersEnded;
 use tokio::sync::oneshot;
 
-use crate::exit_code::{FAILED, Failure, INCOMPLETE};
+use crate::exit_code::{FAILED, Failure, INCOMPLETE, OK};
 use crate::host::files::remove_of_the_gone;
 use crate::host::{ProjectDir, Session};
 use crate::limits::{FINISH_OUTPUT_BYTES_MAX, FINISH_WAIT_MAX, FINISH_WAIT_SILENT};
@@ -75,13 +76,26 @@ pub(crate) struct Loaded {
     pub(super) ended: oneshot::Receiver<RunnersEnded>,
 }
 
-/// Reason why a run is not green although its tests are.
+/// Reason why the exit code of a run differs from that of its tests.
 pub(crate) struct Trouble {
     pub(crate) code: u8,
     pub(crate) line: String,
 }
 
 impl Loaded {
+    /// Waits for a session that has nothing to run, and so ends by itself. Returns true if its exit code is 0, which
+    /// only a plugin can cause.
+    pub(super) async fn accepts_no_tests(
+        self,
+        session: &Session,
+        interrupts: &Interrupts,
+        reports: &mut Reports,
+    ) -> bool {
+        let ended = wait(self.ended, interrupts, reports).await;
+        session.end_runners(&self.run_id).await;
+        ended.is_ok_and(|ended| trouble(&ended).is_none())
+    }
+
     /// Ends the process cleanly, and reports what it printed meanwhile.
     pub(crate) async fn finish(
         self,
@@ -129,6 +143,9 @@ async fn wait(
 pub(super) fn trouble(ended: &RunnersEnded) -> Option<Trouble> {
     match (ended.exit_code, ended.signal) {
         (0, 0) => None,
+        (FORGIVEN, 0) => {
+            Some(Trouble { code: OK, line: "tests failed, but a plugin set pytest's exit code to 0".into() })
+        }
         (_, signal @ 1..) => {
             let how = attempt::signal_name(signal);
             let line = format!("pytest was killed by {how} after its last test: its final reports may be missing");

@@ -57,6 +57,8 @@ pub(super) fn find(args: &RunArgs, place: &ProjectDir) -> Result<Found, Failure>
 
 /// Finds the interpreter on this machine.
 fn ask(told: Option<&Path>, place: &ProjectDir) -> Result<Interpreter, Failure> {
+    // The answer is kept there. If this fails, the run reports it when it needs the directory.
+    let _ = place.create();
     let interpreter = interpreter::find(&Surroundings {
         cwd: &place.cwd,
         root: &place.root,
