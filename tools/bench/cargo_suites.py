@@ -25,9 +25,9 @@ OWN = ["muster-proto", "muster-core", "muster-frameworks", "muster-client", "mus
 CARGO, NEXTEST, MUSTER, ALONE = "cargo test", "cargo nextest run", "muster", "muster --isolate process"
 # Contender, what it is compared with, at most so many times its time.
 LIMITS = {
-    "bytes": [(MUSTER, CARGO, 1.2), (MUSTER, NEXTEST, 0.2)],
+    "bytes": [(MUSTER, CARGO, 1.0), (MUSTER, NEXTEST, 0.2)],
     "bytes-light": [(ALONE, NEXTEST, 0.6)],
-    "workspace": [(MUSTER, CARGO, 1.2), (ALONE, NEXTEST, 1.0)],
+    "workspace": [(MUSTER, CARGO, 1.0), (ALONE, NEXTEST, 1.0)],
 }
 
 

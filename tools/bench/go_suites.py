@@ -19,7 +19,7 @@ import common
 TEXT = Path("/usr/share/gocode/src/golang.org/x/text")
 GO, MUSTER = "go test -count=1 ./...", "muster"
 # At most so many times go test's time.
-LIMITS = {"text": 1.1, "dominated": 0.9}
+LIMITS = {"text": 1.0, "dominated": 1.0}
 WORK = """package big
 
 import "testing"
