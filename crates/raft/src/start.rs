@@ -359,6 +359,8 @@ fn config(options: &RaftOptions, elect: bool) -> Result<Config, StartError> {
         api_channel_size: Some(limits::PROPOSALS_QUEUED_MAX),
         enable_pre_vote: Some(true),
         enable_elect: elect,
+        // A node without an address never has peers. Its ticks would take 2 % of a processor from the tests.
+        enable_tick: !options.address.is_empty() || !options.peers.is_empty(),
         // A follower's log may have become shorter. Such a node does not vote before it has caught up
         // (`peer::vote_guard`).
         allow_log_reversion: Some(true),
