@@ -1,10 +1,11 @@
 //! `muster bench redundancy`: measures the throughput when every acknowledgement follows an fsync on a majority, and
 //! the extra cost of three coordinators over one.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context, bail, ensure};
 
 use crate::environment::Environment;
 use crate::etcd::{self, Etcd};
@@ -102,6 +103,9 @@ impl Load {
     }
 }
 
+/// Number of times that a trial is begun before changes of the leader end the benchmark.
+const LEADER_CHANGES_MAX: usize = 10;
+
 /// Result of one load on one cluster.
 struct Measured {
     outcome: Outcome,
@@ -180,9 +184,27 @@ impl RedundancyBench {
         ])
     }
 
+    /// Measures a load on a new cluster. Repeats that if the leader changes, as it may on an overloaded machine.
     async fn once(&self, dir: &Path, count: usize, load: &Load) -> anyhow::Result<Measured> {
-        let nodes = Nodes::start(dir, count).await?;
-        let leader = nodes.leader().await?;
+        for _ in 0..LEADER_CHANGES_MAX {
+            let nodes = Nodes::start(dir, count).await?;
+            let (leader, term) = (nodes.leader().await?, nodes.term().await?);
+            let measured = self.under_leader(&nodes, leader, load).await;
+            let is_valid = nodes.term().await.is_ok_and(|now| now == term);
+            let measured =
+                is_valid.then_some(measured).transpose().with_context(|| format!("see {}", dir.display()))?;
+            drop(nodes);
+            std::fs::remove_dir_all(dir)?;
+            match measured {
+                Some(measured) => return Ok(measured),
+                None => writeln!(std::io::stderr(), "{}: the leader changed, measuring again", load.name)?,
+            }
+        }
+        bail!("{}: the leader changed in {LEADER_CHANGES_MAX} trials in a row; the machine is too busy", load.name)
+    }
+
+    async fn under_leader(&self, nodes: &Nodes, leader: usize, load: &Load) -> anyhow::Result<Measured> {
+        let count = nodes.addresses().len();
         let asked = if load.of_follower { (leader + 1) % count } else { leader };
         let address = &nodes.addresses()[asked];
         load::run(address, load.what, load.in_flight, load.pace(Duration::from_millis(500))).await?;
@@ -191,13 +213,11 @@ impl RedundancyBench {
         let outcome =
             load::run(address, load.what, load.in_flight, load.pace(Duration::from_secs(self.seconds))).await?;
         let after: Vec<f64> = (0..count).map(cpu).collect::<Result<_, _>>()?;
-        ensure!(outcome.failed == 0, "{} requests failed, see {}", outcome.failed, dir.display());
+        ensure!(outcome.failed == 0, "{} requests failed", outcome.failed);
         let spent: Vec<f64> = after.iter().zip(&before).map(|(after, before)| after - before).collect();
         let all: f64 = spent.iter().sum();
         let requests = outcome.requests as f64;
         let leader_cpu_us = spent[leader] / requests;
-        drop(nodes);
-        std::fs::remove_dir_all(dir)?;
         Ok(Measured { outcome, leader_cpu_us, others_cpu_us: all / requests - leader_cpu_us })
     }
 
