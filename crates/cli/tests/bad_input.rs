@@ -49,6 +49,15 @@ fn as_nobody(sandbox: &Sandbox, args: &[&str]) -> Option<(Option<i32>, String)> 
 }
 
 #[test]
+fn another_local_user_is_refused() {
+    let sandbox = Sandbox::new();
+    let nodes = support::nodes::Nodes::start(&sandbox, 1);
+    let Some((code, said)) = as_nobody(&sandbox, &["runs", "--cluster", nodes.address(0)]) else { return };
+    assert!(code == Some(6) && said.contains("65534"), "{code:?}: {said}");
+    sandbox.run(&nodes.line("runs")).exits(0);
+}
+
+#[test]
 fn unreadable_file_is_named() {
     let sandbox = Sandbox::new();
     let path = sandbox.write("secret.txt", "true\n");

@@ -1,6 +1,8 @@
 //! A cluster that authenticates its callers: real coordinators, a real worker and clients over TLS, and every kind of
 //! caller that is refused.
 
+#[path = "identity/audit.rs"]
+mod audit;
 #[path = "identity/secrets.rs"]
 mod secrets;
 mod support;
@@ -275,6 +277,22 @@ fn unprotected_coordinator_is_refused() {
     sandbox.run("certs issue n1 --role node --host 127.0.0.1 --dir certs").exits(2).says("not overwritten");
 }
 
+/// Returns the whole answer to a request for a page.
+fn page(sandbox: &Sandbox, address: &str, path: &str, token: &str) -> String {
+    let token = sandbox.read(format!("{token}.token"));
+    let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {token}\r\n\r\n");
+    let tls = Tls::load(TlsFiles { ca: sandbox.path("certs/ca.pem"), own: None }).expect("an authority");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    runtime.block_on(async {
+        let (mut stream, _) = tls.connect_node(address).await.expect("it listens");
+        stream.write_all(request.as_bytes()).await.expect("it reads");
+        let mut answer = Vec::new();
+        // The coordinator may close the connection without a TLS close message.
+        let _ = stream.read_to_end(&mut answer).await;
+        String::from_utf8(answer).expect("text")
+    })
+}
+
 #[test]
 fn coordinator_reloads_certificates() {
     let sandbox = sandbox();
@@ -285,7 +303,7 @@ fn coordinator_reloads_certificates() {
     let ask =
         |ca: &str| sandbox.run(&format!("runs --cluster https://{address} --tls-ca {ca} --token-file boss.token")).code;
     sandbox.run("certs init --dir new").exits(0);
-    sandbox.run("certs issue n1 --role node --dir new --host 127.0.0.1").exits(0);
+    sandbox.run("certs issue n1 --role node --dir new --host 127.0.0.1 --days 9").exits(0);
     assert_eq!((ask("certs/ca.pem"), ask("new/ca.pem")), (Some(0), Some(6)));
     std::fs::copy(sandbox.path("certs/ca.pem"), sandbox.path("old.pem")).expect("our own files");
     for name in ["ca.pem", "n1.pem", "n1.key"] {
@@ -293,6 +311,12 @@ fn coordinator_reloads_certificates() {
         std::fs::rename(sandbox.path("next"), sandbox.path("certs").join(name)).expect("our own files");
     }
     assert_eq!((ask("new/ca.pem"), ask("old.pem")), (Some(0), Some(6)));
+    until(|| node.stderr().contains("certificates have changed"), || node.stderr());
+    let status = format!("status --cluster https://{address} {}", by_token("boss"));
+    sandbox.run(&status).exits(0).says("the certificate of n1 expires in");
+    let left_s = page(&sandbox, &address, "/metrics", "boss");
+    let left_s = left_s.lines().find_map(|line| line.strip_prefix("muster_certificate_left_seconds "));
+    assert!(matches!(left_s.and_then(|text| text.parse::<u64>().ok()).map(|left_s| left_s / 86_400), Some(8 | 9)));
 }
 
 #[test]

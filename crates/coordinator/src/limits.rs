@@ -20,6 +20,12 @@ pub const RUN_OPTIONS_BYTES_MAX: usize = 1 << 20;
 pub const SUBMISSIONS_UNDER_WAY_MAX: usize = 1_024;
 /// Their bytes.
 pub const SUBMISSION_BYTES_UNDER_WAY_MAX: usize = 128 << 20;
+/// Maximum number of unfinished calls, with open streams and replies that the client has not read.
+pub const CALLS_MAX: usize = 32_768;
+/// Maximum size of the requests that are arriving and the replies that are not sent yet.
+pub const CALL_BYTES_MAX: usize = 512 << 20;
+/// Size up to which a request or reply does not count for [`CALL_BYTES_MAX`].
+pub const CALL_UNCOUNTED_BYTES: usize = 4 << 10;
 /// Maximum time for a caller to send a request, in milliseconds.
 pub const REQUEST_MS_MAX: u64 = 30_000;
 /// Time after which a caller should retry a request that a busy node refused, in milliseconds.
@@ -236,7 +242,7 @@ pub(crate) const CHECKSUM_ASKED_EVERY_MS: u64 = 2_000;
 /// Maximum time to wait for another node's checksum, in milliseconds.
 pub(crate) const CHECKSUM_WAIT_MS_MAX: u64 = 60_000;
 
-/// Maximum share of connections, streams and submissions in progress for one address or tenant, in percent.
+/// Maximum share of connections, calls, transfers and their memory for one address or tenant, in percent.
 pub(crate) const PLACES_OF_ONE_PERCENT: usize = 75;
 /// Interval between checks of the node's certificate, in milliseconds.
 pub(crate) const CERTIFICATE_LOOKED_AT_MS: u64 = 6 * 3_600 * 1_000;
@@ -264,6 +270,7 @@ const _: () = {
         leader::ENTRY_BYTES_MAX + wire::MESSAGE_BYTES_MAX < raft::ENTRY_BYTES_MAX,
         "there is always room for one more command"
     );
+    assert!(CONNECTIONS_MAX + WATCHES_MAX < CALLS_MAX / 2 && SUBMISSION_BYTES_UNDER_WAY_MAX < CALL_BYTES_MAX);
     assert!(SUBMISSION_BYTES_UNDER_WAY_MAX >= wire::MESSAGE_BYTES_MAX);
     assert!(PUSHBACK_MS_BUSY <= PUSHBACK_MS_OVERLOADED && PUSHBACK_MS_OVERLOADED <= PUSHBACK_MS_FULL);
     assert!(INBOX_BATCH_EVENTS_MAX <= INBOX_EVENTS_MAX);

@@ -1,6 +1,7 @@
 //! The way of a request from the port to its method: connections, routing, forwarding, limits under load.
 
 pub(crate) mod admission;
+mod budget;
 pub(crate) mod channels;
 pub(crate) mod codec;
 pub(crate) mod forward;
@@ -10,5 +11,6 @@ pub(crate) mod places;
 mod retryable;
 pub(crate) mod router;
 pub(crate) mod serve;
+pub(crate) mod turns;
 
 pub(crate) use retryable::retryable;

@@ -5,15 +5,23 @@ mod common;
 use std::sync::Arc;
 
 use common::{ADDRESS, Host, MemConsensus, open, tasks, temporary};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use http_body::Frame;
+use http_body_util::StreamBody;
 use muster_coordinator::Guard;
+use muster_coordinator::limits::{BLOB_UPLOADS_MAX, CALLS_MAX};
 use muster_identity::{Expiry, Role, TokenFile};
-use muster_proto::Message;
 use muster_proto::v1::*;
+use muster_proto::{Bytes, Message};
 use sha2::{Digest, Sha256};
+use tonic::body::Body;
+use tonic::codegen::http;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
+use tower::ServiceExt;
 
 /// Sends one request with a token. For a stream, checks only whether it begins.
 async fn ask<A: Message + Default + 'static>(
@@ -127,4 +135,56 @@ async fn one_tenant_cannot_fill_the_blob_store() {
     let refused = put(&greedy, 15).await.expect_err("the rest is for others");
     assert!(refused.code() == Code::ResourceExhausted && refused.message().contains("\"greedy\""), "{refused}");
     put(&other, 15).await.expect("it holds little");
+}
+
+/// Sends the start of a request, and never its end. Returns the code of the answer.
+async fn unfinished(channel: Channel, token: &str, method: &str, start: Option<Bytes>) -> Option<Code> {
+    let start = futures::stream::iter(start.map(|start| Ok::<_, Status>(Frame::data(start))));
+    let request = http::Request::post(format!("/muster.v1.{method}"))
+        .header("authorization", format!("Bearer {token}"))
+        .body(Body::new(StreamBody::new(start.chain(futures::stream::pending()))));
+    let answer = channel.oneshot(request.expect("a request")).await.expect("it serves");
+    Status::from_header_map(answer.headers()).map(|status| status.code())
+}
+
+#[tokio::test(start_paused = true)]
+async fn unfinished_calls_lock_nobody_out() {
+    let dir = temporary();
+    let file = TokenFile::at(dir.path().join("tokens"));
+    let [greedy, other] =
+        ["greedy", "other"].map(|name| file.create(Some(name), Role::Submit, Expiry::Never).expect("writable").0);
+    let guard = Some(Arc::new(Guard::new(Some(file))));
+    let host = Host::with(MemConsensus::new(), Arc::default(), temporary(), |config| config.guard = guard).await;
+    let chunk = |bytes| BlobChunk {
+        digest: Sha256::digest(b"x").to_vec().into(),
+        bytes,
+        data: "x".into(),
+        ..Default::default()
+    };
+    let upload = chunk(2).encode_to_vec();
+    let upload = Bytes::from([&[0, 0, 0, 0, upload.len() as u8], &upload[..]].concat());
+    for (method, most, start) in [("Blobs/Put", BLOB_UPLOADS_MAX, Some(upload)), ("Runs/List", CALLS_MAX, None)] {
+        let channel = host.dialer().channel().await.expect("it serves");
+        let calls = (0..=most * 3 / 4).map(|_| unfinished(channel.clone(), &greedy, method, start.clone()));
+        let mut calls: FuturesUnordered<_> = calls.collect();
+        assert_eq!(calls.next().await, Some(Some(Code::ResourceExhausted)), "{method}");
+        let channel = host.dialer().channel().await.expect("it serves");
+        ask::<()>(&channel, &other, "Put", chunk(1)).await.expect("a quarter is left");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn run_without_tenant_is_hidden_from_tenants() {
+    let (dir, consensus) = (temporary(), MemConsensus::new());
+    let unguarded = Host::with(consensus.clone(), Arc::default(), temporary(), |_| {}).await;
+    unguarded.client().await.open(open("early")).await.expect("anybody may submit");
+    let file = TokenFile::at(dir.path().join("tokens"));
+    let [ci, boss] =
+        [Role::Submit, Role::Admin].map(|role| file.create(None, role, Expiry::Never).expect("writable").0);
+    let guard = Some(Arc::new(Guard::new(Some(file))));
+    let host = Host::with(consensus, Arc::default(), temporary(), |config| config.guard = guard).await;
+    let channel = host.dialer().channel().await.expect("it serves");
+    let get = async |token| ask::<RunSummary>(&channel, token, "Get", GetRunRequest { run_id: "early".into() }).await;
+    assert_eq!(get(&ci).await.expect_err("it is not theirs").code(), Code::NotFound);
+    get(&boss).await.expect("an administrator sees all runs");
 }

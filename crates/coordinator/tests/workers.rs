@@ -465,3 +465,15 @@ async fn lost_leader_ends_streams_and_reads() {
     assert_eq!(client.get("run-1").await.expect_err("not here").code(), Some(Code::Unavailable));
     assert!(!client.status().await.expect("always told").leader);
 }
+
+#[tokio::test(start_paused = true)]
+async fn unsure_leader_renews_no_lease() {
+    let host = Host::new().await;
+    let mut worker = host.worker("w", 1, 1).await;
+    host.consensus.set_sure(false);
+    worker.say(Said::Heartbeat(muster_proto::v1::Heartbeat { seq: 1 })).await;
+    common::everybody_waits().await;
+    host.consensus.set_sure(true);
+    // The first echo is that of the second heartbeat, on the same stream.
+    worker.beat(2).await;
+}

@@ -134,13 +134,19 @@ type ByHash = Arc<BTreeMap<String, TokenRow>>;
 /// A file of tokens.
 pub struct TokenFile {
     path: PathBuf,
-    read: Mutex<Option<(Stamp, ByHash)>>,
+    /// The last usable content, and the stamp of the file while it still has that content.
+    read: Mutex<Option<(Option<Stamp>, ByHash)>>,
 }
 
 impl std::fmt::Debug for TokenFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("TokenFile").field("path", &self.path).finish_non_exhaustive()
     }
+}
+
+/// Returns the names of the tokens that `other` lacks, or has with other rights.
+fn only_in<'a>(one: &'a ByHash, other: &ByHash) -> Vec<&'a str> {
+    one.iter().filter(|(hash, row)| other.get(*hash) != Some(row)).map(|(_, row)| row.name.as_str()).collect()
 }
 
 impl TokenFile {
@@ -233,15 +239,20 @@ impl TokenFile {
 
     fn by_hash(&self) -> Result<ByHash, TokenError> {
         let mut read = self.read.lock();
-        if let Some((stamp, known)) = &*read
+        if let Some((Some(stamp), known)) = &*read
             && stamp.still_holds(&self.path)
         {
             return Ok(Arc::clone(known));
         }
-        *read = None;
+        read.iter_mut().for_each(|(stamp, _)| *stamp = None);
         let (contents, stamp) = self.contents()?;
         let known: ByHash = Arc::new(contents.tokens.into_iter().map(|row| (row.sha256.clone(), row)).collect());
-        *read = Some((stamp, Arc::clone(&known)));
+        if let Some((_, before)) = read.replace((Some(stamp), Arc::clone(&known)))
+            && before != known
+        {
+            let (added, removed) = (only_in(&known, &before), only_in(&before, &known));
+            tracing::warn!(?added, ?removed, "the tokens in {} have changed", self.path.display());
+        }
         Ok(known)
     }
 

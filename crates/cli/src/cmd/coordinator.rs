@@ -105,6 +105,9 @@ async fn serve(
     let access = access.map_err(|error| Failure::cluster(error.to_string()))?;
     config.channels = Some(Arc::new(ToNodes(access)));
     config.guard = guard;
+    if tls.is_some() && secrets_key.is_none() {
+        tracing::warn!("the environment of runs is stored as plain text: encrypt it with --secrets-key");
+    }
     config.secrets_key = secrets_key;
     (config.site, config.leader_site) = (args.site.clone(), args.leader_site.clone());
     config.allowed_hosts = args.allow_host.iter().chain(&args.advertise).cloned().collect();

@@ -12,7 +12,6 @@ use super::add_tasks;
 use crate::auth::audit::AuditedCall;
 use crate::auth::tenant::{Sight, Tenant};
 use crate::limits::{ADD_STREAMS_MAX, ADDS_IN_FLIGHT_MAX};
-use crate::net::forward::FORWARDED;
 use crate::shared::Shared;
 use muster_proto::v1::AddTasks;
 
@@ -24,7 +23,7 @@ pub(crate) fn call(shared: &Arc<Shared>, request: Request<Streaming<AddTasks>>) 
     let full = || shared.admission.full(format_args!("{ADD_STREAMS_MAX} clients are already adding tasks"));
     let tenant = request.extensions().get::<Tenant>().cloned();
     let place = shared.add_streams.take(Sight(tenant.as_ref()).name()).ok_or_else(full)?;
-    let call = AuditedCall::of_add_stream(&request, request.metadata().contains_key(FORWARDED));
+    let call = AuditedCall::of_stream("/muster.v1.Runs/AddStream", &request);
     let auditing = Arc::clone(shared);
     let (submitting, answering) = (Arc::clone(shared), Arc::clone(shared));
     // Submitted one after another, because concurrently polled futures may overtake each other when the runtime
@@ -42,7 +41,7 @@ pub(crate) fn call(shared: &Arc<Shared>, request: Request<Streaming<AddTasks>>) 
     });
     let answers = answers.buffered(ADDS_IN_FLIGHT_MAX).map(move |(run_id, answer)| {
         if let Some((audit, run_id)) = auditing.config.audit.as_ref().zip(run_id) {
-            audit.added(&call, run_id, answer.as_ref().err());
+            audit.once(&call, run_id, answer.as_ref().err());
         }
         answer
     });

@@ -80,7 +80,9 @@ impl Cluster for ClusterService {
         if let Some(name) = displaced {
             self.shared.propose(Kind::SetToken(SetToken { name, token: None })).await?;
         }
-        self.shared.propose(Kind::SetToken(SetToken { name, token })).await?;
+        let change = if token.is_some() { "created" } else { "revoked" };
+        self.shared.propose(Kind::SetToken(SetToken { name: name.clone(), token })).await?;
+        tracing::warn!("the token {name:?} was {change}");
         Ok(Response::new(SetTokenReply {}))
     }
 

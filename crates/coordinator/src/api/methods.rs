@@ -44,6 +44,13 @@ pub(crate) struct Method {
     pub(crate) of_nodes: bool,
 }
 
+impl Method {
+    /// Returns true if the request is a stream of messages.
+    pub(crate) fn takes_stream(&self) -> bool {
+        self.route == Route::Stream || self.path == "/muster.v1.Blobs/Put"
+    }
+}
+
 const fn method(path: &'static str, role: Role, route: Route, weight: Weight) -> Method {
     Method { path, role, route, weight, of_nodes: false }
 }

@@ -27,6 +27,7 @@ use tonic::{Code, Status};
 
 use crate::auth::caller::Caller;
 use crate::limits::{AUDIT_ADDITIONS_MAX, AUDIT_FILE_BYTES_MAX, AUDIT_FILES_MAX, AUDIT_ROWS_WAITING_MAX};
+use crate::net::forward::FORWARDED;
 
 /// Names of the files for changes and for refused calls.
 const TRAILS: [&str; 2] = ["done", "refused"];
@@ -55,6 +56,7 @@ pub struct AuditRow {
 pub(crate) struct Who(pub(crate) Arc<str>);
 
 /// A call before its reply. Most calls make no line, so texts are made only for a line.
+#[derive(Debug)]
 pub(crate) struct AuditedCall {
     who: Option<Who>,
     uid: Option<u32>,
@@ -69,9 +71,9 @@ impl AuditedCall {
         Self::new(request.uri().path_and_query().cloned(), request.headers(), request.extensions(), was_forwarded)
     }
 
-    /// Describes a stream of tasks. The leader records it, because a forwarding node does not read its messages.
-    pub(crate) fn of_add_stream<T>(request: &tonic::Request<T>, was_forwarded: bool) -> Self {
-        let path = PathAndQuery::from_static("/muster.v1.Runs/AddStream");
+    /// Describes a stream. The node that answers records it, because a forwarding node does not read its messages.
+    pub(crate) fn of_stream<T>(path: &'static str, request: &tonic::Request<T>) -> Self {
+        let (path, was_forwarded) = (PathAndQuery::from_static(path), request.metadata().contains_key(FORWARDED));
         Self::new(Some(path), request.metadata().as_ref(), request.extensions(), was_forwarded)
     }
 
@@ -112,11 +114,16 @@ impl AuditedCall {
     }
 }
 
-/// The run of an `AddTasks` message. Decoding it skips the tasks.
+/// The first field of every request about a run. Decoding it skips the others.
 #[derive(prost::Message)]
-struct AddedTo {
+struct AboutRun {
     #[prost(string, tag = "1")]
     run_id: String,
+}
+
+/// Returns the run of a request about one.
+pub(crate) fn run_of(message: &[u8]) -> Option<String> {
+    AboutRun::decode(message).ok().map(|about| about.run_id)
 }
 
 /// Returns the subject of a call that changes something; `None` for all other calls.
@@ -126,7 +133,7 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
     }
     Some(match call {
         "Runs/Open" => of(message, |open: OpenRun| open.run_id),
-        "Runs/Add" => of(message, |added: AddedTo| added.run_id),
+        "Runs/Add" => of(message, |added: AboutRun| added.run_id),
         "Runs/Seal" => of(message, |seal: SealRun| seal.run_id),
         "Runs/Cancel" => of(message, |cancel: CancelRun| cancel.run_id),
         "Runs/Drain" => of(message, |drain: DrainRequest| {
@@ -168,7 +175,7 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
 pub struct Audit {
     node: String,
     rows: SyncSender<(usize, AuditRow)>,
-    /// Hashes of the additions that were recorded lately.
+    /// Hashes of the frequent calls that were recorded lately.
     additions: RwLock<HashSet<u64>>,
     hasher: RandomState,
 }
@@ -198,15 +205,22 @@ impl Audit {
         let Some(about) = about(asked.method(), message) else { return };
         let refused = Status::from_header_map(answer).filter(|status| status.code() != Code::Ok);
         match asked.method() {
-            "Runs/Add" => self.added(asked, about, refused.as_ref()),
+            "Runs/Add" => self.once(asked, about, refused.as_ref()),
             _ => self.record(asked, about, refused.as_ref()),
         }
     }
 
-    /// Records that tasks were added, once for each connection, run and kind of answer. A line for each chunk would
-    /// push all other changes out of the trail.
-    pub(crate) fn added(&self, asked: &AuditedCall, run_id: String, refused: Option<&Status>) {
-        let key = self.hasher.hash_one((&asked.who, asked.from, asked.method(), &run_id, refused.map(Status::code)));
+    /// Records a call about the run of another tenant. The caller is only told that there is no such run.
+    pub(crate) fn hidden(&self, asked: &AuditedCall, run_id: String) {
+        if !asked.passed_on {
+            self.once(asked, run_id, Some(&Status::permission_denied("the run belongs to another tenant")));
+        }
+    }
+
+    /// Records a frequent call once for each connection, subject and kind of answer. A line for each chunk of tasks
+    /// would push all other changes out of the trail.
+    pub(crate) fn once(&self, asked: &AuditedCall, about: String, refused: Option<&Status>) {
+        let key = self.hasher.hash_one((&asked.who, asked.from, asked.method(), &about, refused.map(Status::code)));
         // Repeated additions must not wait for each other.
         if self.additions.read().contains(&key) {
             return;
@@ -216,7 +230,7 @@ impl Audit {
             additions.clear();
         }
         if additions.insert(key) {
-            self.record(asked, run_id, refused);
+            self.record(asked, about, refused);
         }
     }
 

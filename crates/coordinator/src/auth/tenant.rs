@@ -37,11 +37,9 @@ impl Tenant {
         Self { role: Role::Read, ..Self::of_token(row) }
     }
 
-    /// Returns true if the tenant may see the run. Runs without a tenant were created before callers were
-    /// authenticated, so every tenant sees them.
+    /// Returns true if the tenant may see the run. Runs from before callers were authenticated belong to no tenant.
     pub(crate) fn sees(&self, run: &Run) -> bool {
-        let owner = run.options().tenant.as_str();
-        self.sees_all || owner.is_empty() || owner == self.name
+        self.sees_all || run.options().tenant == self.name
     }
 
     /// Returns true if the tenant may see the environment of the run. The environment can contain secrets. Only tenants

@@ -11,7 +11,7 @@ use muster_proto::blob::BlobDigest;
 use muster_proto::v1::{BlobChunk, CollectBlobs, CollectedRow, GetBlob, MissingBlobs};
 use muster_raft::Member;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -22,6 +22,7 @@ use crate::archive::ArchiveSource;
 use crate::consensus::Consensus;
 use crate::limits::{BLOB_ASK_MS_MAX, BLOB_COPY_MS_MAX, BLOB_PULLS_MAX};
 use crate::net::channels::{ChannelPool, Channels};
+use crate::net::places::Place;
 use crate::stubs::blobs_client::BlobsClient;
 
 /// Blobs of a cluster, as one of its nodes sees them.
@@ -54,7 +55,7 @@ impl Blobs {
     pub(crate) async fn spread(
         self: &Arc<Self>,
         digests: &[BlobDigest],
-        permit: Option<Arc<OwnedSemaphorePermit>>,
+        permit: Option<Arc<Place>>,
         tenant: Option<String>,
     ) -> Result<u32, Status> {
         let Voters { own, others, needed } = self.voters();

@@ -7,10 +7,10 @@ use futures::{Stream, StreamExt};
 use muster_proto::blob::BlobDigest;
 use muster_proto::limits::BLOBS_FETCHED_MAX;
 use muster_proto::v1::{BlobChunk, FetchBlobs};
-use tokio::sync::Semaphore;
 use tonic::Status;
 
 use super::stream::outgoing;
+use crate::net::turns::Turns;
 use crate::shared::Shared;
 
 /// Stream of the requested blobs, in the order of the request.
@@ -23,7 +23,8 @@ pub(crate) type Fetched = Pin<Box<dyn Stream<Item = Result<BlobChunk, Status>> +
 /// counts as missing in the next request.
 pub(crate) async fn fetch(
     shared: &Arc<Shared>,
-    places: &Arc<Semaphore>,
+    turns: &Turns,
+    tenant: Option<&str>,
     request: FetchBlobs,
 ) -> Result<Fetched, Status> {
     let FetchBlobs { digests } = request;
@@ -34,11 +35,10 @@ pub(crate) async fn fetch(
     let wrong = |field: &[u8]| Status::invalid_argument(format!("a digest has 32 bytes, not {}", field.len()));
     let digest = |field| BlobDigest::from_field(field).ok_or_else(|| wrong(field));
     let digests: Vec<_> = digests.iter().map(|field| digest(field)).collect::<Result<_, _>>()?;
-    let closed = |_| Status::unavailable("the coordinator is shutting down");
-    let permit = Arc::clone(places).acquire_owned().await.map_err(closed)?;
+    let turn = turns.wait(tenant).await;
     shared.blobs.obtain_absent(digests.clone()).await?;
     let chunks = outgoing(&shared.blobs.store, digests, BlobChunk::default()).map(move |chunk| {
-        let _held = &permit;
+        let _held = &turn;
         chunk
     });
     Ok(chunks.boxed())

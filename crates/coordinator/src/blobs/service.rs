@@ -10,30 +10,31 @@ use muster_proto::limits::{BLOB_UNUSED_MS_MIN, BLOBS_ASKED_MAX};
 use muster_proto::v1::{
     BlobChunk, CollectBlobs, CollectBlobsReply, GetBlob, MissingBlobs, MissingBlobsReply, PutBlobsReply,
 };
-use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::maintenance::{collect, row};
 use super::stream::{Claim, outgoing, receive};
-use crate::auth::tenant::Tenant;
+use crate::auth::audit::AuditedCall;
+use crate::auth::tenant::{Sight, Tenant};
 use crate::limits::{BLOB_DOWNLOADS_MAX, BLOB_UPLOADS_MAX};
+use crate::net::places::Places;
+use crate::net::turns::Turns;
 use crate::shared::Shared;
 use crate::stubs::blobs_server;
 
 /// See the module's documentation.
 pub(crate) struct BlobsService {
     shared: Arc<Shared>,
-    uploads: Arc<Semaphore>,
+    uploads: Arc<Places>,
     /// Copies from other nodes have their own places. Otherwise two nodes could wait for each other without limit.
-    copies: Arc<Semaphore>,
-    downloads: Arc<Semaphore>,
+    copies: Arc<Places>,
+    downloads: Turns,
 }
 
 impl BlobsService {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        let places = |count| Arc::new(Semaphore::new(count));
-        let (uploads, copies) = (places(BLOB_UPLOADS_MAX), places(BLOB_UPLOADS_MAX));
-        Self { shared, uploads, copies, downloads: places(BLOB_DOWNLOADS_MAX) }
+        let (uploads, copies) = (Places::new(BLOB_UPLOADS_MAX), Places::new(BLOB_UPLOADS_MAX));
+        Self { shared, uploads, copies, downloads: Turns::new(BLOB_DOWNLOADS_MAX) }
     }
 }
 
@@ -62,21 +63,23 @@ impl blobs_server::Blobs for BlobsService {
 
     async fn put(&self, request: Request<Streaming<BlobChunk>>) -> Result<Response<PutBlobsReply>, Status> {
         self.shared.check_open()?;
-        let mut permit = None;
+        let (mut permit, call) = (None, AuditedCall::of_stream("/muster.v1.Blobs/Put", &request));
         // A node that calls on its own behalf has no tenant.
         let tenant = request.extensions().get::<Tenant>().map(|tenant| tenant.name.clone());
         let may_begin = |first: &BlobChunk| {
             let is_copy = first.here && tenant.is_none();
             let places = if is_copy { &self.copies } else { &self.uploads };
-            let taken = Arc::clone(places).try_acquire_owned();
-            let full = |_| self.shared.admission.full(format_args!("{BLOB_UPLOADS_MAX} uploads are under way"));
-            permit = Some(Arc::new(taken.map_err(full)?));
+            let full = || self.shared.admission.full(format_args!("{BLOB_UPLOADS_MAX} uploads are under way"));
+            permit = Some(Arc::new(places.take(tenant.as_deref()).ok_or_else(full)?));
             let acknowledged = is_copy && !first.upload;
             let uploader = if is_copy { Some(first.tenant.as_str()) } else { tenant.as_deref() };
             let uploader = uploader.filter(|name| !name.is_empty()).map(Arc::from);
             Ok(if acknowledged { Claim::Acknowledged } else { Claim::Upload(Arc::clone(&self.shared), uploader) })
         };
         let received = receive(&self.shared.blobs.store, request.into_inner(), may_begin).await?;
+        if let Some(audit) = self.shared.config.audit.as_ref().filter(|_| tenant.is_some() || !received.here) {
+            audit.once(&call, "project files".to_owned(), None);
+        }
         let copies = match received.here || received.digests.is_empty() {
             true => 1,
             false => self.shared.blobs.spread(&received.digests, permit, tenant).await?,
@@ -87,16 +90,15 @@ impl blobs_server::Blobs for BlobsService {
 
     async fn get(&self, request: Request<GetBlob>) -> Result<Response<Self::GetStream>, Status> {
         self.shared.check_open()?;
-        let GetBlob { digest: field, here } = request.into_inner();
+        let (_, caller, GetBlob { digest: field, here }) = request.into_parts();
         let digest = digest(&field)?;
-        let closed = |_| Status::unavailable("the coordinator is shutting down");
-        let permit = Arc::clone(&self.downloads).acquire_owned().await.map_err(closed)?;
+        let turn = self.downloads.wait(Sight(caller.get()).name()).await;
         if !here {
             self.shared.blobs.obtain(digest).await?;
         }
         let chunks = outgoing(&self.shared.blobs.store, vec![digest], BlobChunk::default());
         let chunks = chunks.map(move |chunk| {
-            let _held = &permit;
+            let _held = &turn;
             chunk
         });
         Ok(Response::new(chunks.boxed()))

@@ -8,31 +8,34 @@ use std::time::Duration;
 use muster_core::leader::WorkerInput;
 use muster_proto::v1::worker_message::Kind;
 use muster_proto::v1::{Farewell, FetchBlobs, LeftOver, RegisterWorker, WorkerMessage};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::http;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::outbox::{Message, Outbox};
+use super::outbox::{Join, Message, Outbox};
+use crate::auth::audit::AuditedCall;
 use crate::auth::guard;
+use crate::auth::tenant::Sight;
 use crate::blobs::fetch::{Fetched, fetch};
 use crate::leader::event::{Event, WorkerEvent};
 use crate::limits::{BLOB_DOWNLOADS_MAX, CONNECTIONS_MAX, HELLO_MS_MAX, LEFT_OVERS_MAX};
+use crate::net::places::{Place, Places};
+use crate::net::turns::Turns;
 use crate::shared::Shared;
 use crate::stubs::workers_server::Workers;
 
 /// Service that workers connect to.
 pub(crate) struct WorkersService {
     shared: Arc<Shared>,
-    connections: Arc<Semaphore>,
+    connections: Arc<Places>,
     next_connection: AtomicU64,
-    downloads: Arc<Semaphore>,
+    downloads: Turns,
 }
 
 impl WorkersService {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        let places = |count| Arc::new(Semaphore::new(count));
-        let (connections, downloads) = (places(CONNECTIONS_MAX), places(BLOB_DOWNLOADS_MAX));
+        let (connections, downloads) = (Places::new(CONNECTIONS_MAX), Turns::new(BLOB_DOWNLOADS_MAX));
         Self { shared, connections, next_connection: AtomicU64::new(1), downloads }
     }
 }
@@ -44,7 +47,8 @@ impl Workers for WorkersService {
 
     async fn fetch(&self, request: Request<FetchBlobs>) -> Result<Response<Fetched>, Status> {
         self.shared.check_open()?;
-        fetch(&self.shared, &self.downloads, request.into_inner()).await.map(Response::new)
+        let (_, caller, request) = request.into_parts();
+        fetch(&self.shared, &self.downloads, Sight(caller.get()).name(), request).await.map(Response::new)
     }
 
     async fn session(
@@ -52,8 +56,9 @@ impl Workers for WorkersService {
         request: Request<Streaming<WorkerMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         self.shared.check_open()?;
-        let full = || Status::resource_exhausted(format!("{CONNECTIONS_MAX} workers are connected: try again later"));
-        let permit = Arc::clone(&self.connections).try_acquire_owned().map_err(|_| full())?;
+        let full = || Status::resource_exhausted("too many workers are connected: try again later");
+        let place = self.connections.take(Sight(request.extensions().get()).name()).ok_or_else(full)?;
+        let call = AuditedCall::of_stream("/muster.v1.Workers/Session", &request);
         let (outbox, ends) = Outbox::new();
         let connection = self.next_connection.fetch_add(1, Ordering::Relaxed);
         let certified = guard::certified_worker(request.metadata());
@@ -65,9 +70,9 @@ impl Workers for WorkersService {
             inbound: request.into_inner(),
             inbox: self.shared.urgent(),
             alive: ends.alive,
-            _permit: permit,
+            _place: place,
         };
-        tokio::spawn(reader.run(outbox));
+        tokio::spawn(reader.run(outbox, call));
         Ok(Response::new(ReceiverStream::new(ends.messages)))
     }
 }
@@ -90,15 +95,24 @@ struct Reader {
     inbound: Streaming<WorkerMessage>,
     inbox: mpsc::Sender<Event>,
     alive: watch::Sender<()>,
-    _permit: OwnedSemaphorePermit,
+    _place: Place,
 }
 
 impl Reader {
-    async fn run(mut self, outbox: Outbox) {
+    async fn run(mut self, mut outbox: Outbox, call: AuditedCall) {
         let (left, first) = match self.hello().await {
             Ok(hello) => hello,
             Err(status) => return outbox.fail(status),
         };
+        let worker = match &first {
+            First::Hello(hello) => &hello.name,
+            First::Farewell(farewell) => &farewell.worker,
+        };
+        outbox.join =
+            self.shared.config.audit.clone().map(|audit| Box::new(Join { audit, call, worker: worker.clone() }));
+        if let Err(status) = self.check_name(worker) {
+            return outbox.fail(status);
+        }
         let hello = match first {
             First::Hello(hello) => hello,
             First::Farewell(farewell) => {
@@ -130,13 +144,10 @@ impl Reader {
         loop {
             match self.inbound.message().await?.and_then(|message| message.kind) {
                 Some(Kind::Hello(hello)) => {
-                    self.check_name(&hello.name)?;
                     let certified = self.certified.is_some();
                     return Ok((left, First::Hello(RegisterWorker { certified, ..hello })));
                 }
-                Some(Kind::Farewell(said)) => {
-                    return self.check_name(&said.worker).map(|()| (left, First::Farewell(said)));
-                }
+                Some(Kind::Farewell(said)) => return Ok((left, First::Farewell(said))),
                 Some(Kind::LeftOver(more)) if left.len() < LEFT_OVERS_MAX => left.push(more),
                 Some(Kind::LeftOver(_)) => {
                     let text = format!("more than {LEFT_OVERS_MAX} messages about earlier sessions");

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use muster_core::State;
 use muster_core::leader::{Level, Load, Usage};
@@ -36,21 +36,14 @@ pub(crate) struct Admission {
     pub(crate) refused: Refused,
     /// Submissions that are being read or wait for their reply.
     places: Arc<Places>,
-    bytes: Arc<AtomicUsize>,
+    bytes: Arc<Places>,
     node: String,
 }
 
 /// An admitted submission. Dropping it frees its place.
 pub(crate) struct Entry {
-    bytes: usize,
-    under_way: Arc<AtomicUsize>,
-    _place: Place,
-}
-
-impl Drop for Entry {
-    fn drop(&mut self) {
-        self.under_way.fetch_sub(self.bytes, Ordering::Relaxed);
-    }
+    place: Place,
+    bytes: Option<Place>,
 }
 
 impl Admission {
@@ -60,7 +53,7 @@ impl Admission {
             runs_go_on: AtomicBool::new(false),
             refused: Refused::default(),
             places: Places::new(SUBMISSIONS_UNDER_WAY_MAX),
-            bytes: Arc::default(),
+            bytes: Places::new(SUBMISSION_BYTES_UNDER_WAY_MAX),
             node,
         }
     }
@@ -111,17 +104,13 @@ impl Admission {
     pub(crate) fn enter(&self, who: Option<&str>) -> Result<Entry, Status> {
         let place = self.places.take(who);
         let full = || self.full(format_args!("{SUBMISSIONS_UNDER_WAY_MAX} submissions are under way"));
-        Ok(Entry { bytes: 0, under_way: Arc::clone(&self.bytes), _place: place.ok_or_else(full)? })
+        Ok(Entry { place: place.ok_or_else(full)?, bytes: None })
     }
 
     /// Counts the bytes read of a submission. Refuses the submission if too many bytes are in progress.
     pub(crate) fn weigh(&self, entry: &mut Entry, bytes: usize) -> Result<(), Status> {
-        entry.bytes += bytes;
-        let under_way = self.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        // A single submission is always admitted.
-        if under_way > SUBMISSION_BYTES_UNDER_WAY_MAX.max(bytes) {
-            return Err(self.full(format_args!("{under_way} bytes of submissions are under way")));
-        }
+        let full = || self.full(format_args!("too many bytes of submissions are under way"));
+        entry.bytes = Some(self.bytes.take_many(entry.place.holder(), bytes).ok_or_else(full)?);
         Ok(())
     }
 

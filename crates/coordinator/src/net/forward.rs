@@ -179,8 +179,15 @@ impl Repeatable {
             parts.extensions.insert(tenant);
         }
         let read = Limited::new(body, bytes_max).collect().await;
-        let read = read.map_err(|error| Status::invalid_argument(format!("cannot read the request: {error}")))?;
+        let read = read.map_err(|error| match error.downcast_ref::<Status>() {
+            Some(full) if full.code() == tonic::Code::ResourceExhausted => full.clone(),
+            _ => Status::invalid_argument(format!("cannot read the request: {error}")),
+        })?;
         Ok(Self { parts, body: read.to_bytes() })
+    }
+
+    pub(crate) fn tenant(&self) -> Option<&Tenant> {
+        self.parts.extensions.get()
     }
 
     /// Returns the size of the body.

@@ -22,11 +22,12 @@ struct Taken {
     of: HashMap<String, usize>,
 }
 
-/// One place, held until it is dropped.
+/// One or more places, held until they are dropped.
 #[derive(Debug)]
 pub(crate) struct Place {
     places: Arc<Places>,
     who: Option<String>,
+    count: usize,
 }
 
 impl Places {
@@ -36,31 +37,46 @@ impl Places {
 
     /// Takes a place if one is free for this client. Clients without a name have no individual limit.
     pub(crate) fn take(self: &Arc<Self>, who: Option<&str>) -> Option<Place> {
-        let mut taken = self.taken.lock();
-        let own = who.and_then(|who| taken.of.get(who)).copied().unwrap_or(0);
-        if taken.all >= self.most || who.is_some() && own * 100 >= self.most * PLACES_OF_ONE_PERCENT {
-            return None;
-        }
-        taken.all += 1;
-        who.map(|who| taken.of.insert(who.to_owned(), own + 1));
-        Some(Place { places: Arc::clone(self), who: who.map(str::to_owned) })
+        self.take_many(who, 1)
     }
 
-    /// Takes a place for a caller from this address. Programs on this machine share one address, so they have no
-    /// individual limit.
+    /// Takes several places, such as one for each byte. While all places are free, any number is accepted.
+    pub(crate) fn take_many(self: &Arc<Self>, who: Option<&str>, count: usize) -> Option<Place> {
+        let mut taken = self.taken.lock();
+        let own = who.and_then(|who| taken.of.get(who)).copied().unwrap_or(0);
+        let has_share = who.is_some() && own as u64 * 100 >= self.most as u64 * PLACES_OF_ONE_PERCENT as u64;
+        if has_share || taken.all + count > self.most.max(count) {
+            return None;
+        }
+        taken.all += count;
+        who.map(|who| taken.of.insert(who.to_owned(), own + count));
+        Some(Place { places: Arc::clone(self), who: who.map(str::to_owned), count })
+    }
+
+    /// Takes a place for a caller from this address.
     pub(crate) fn take_from(self: &Arc<Self>, address: IpAddr) -> Option<Place> {
-        let who = (!address.to_canonical().is_loopback()).then(|| address.to_canonical().to_string());
-        self.take(who.as_deref())
+        self.take(name_of(address).as_deref())
+    }
+}
+
+/// Returns the name of a caller at this address. Programs on this machine share one address, so they have none.
+pub(crate) fn name_of(address: IpAddr) -> Option<String> {
+    (!address.to_canonical().is_loopback()).then(|| address.to_canonical().to_string())
+}
+
+impl Place {
+    pub(crate) fn holder(&self) -> Option<&str> {
+        self.who.as_deref()
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
         let mut taken = self.places.taken.lock();
-        taken.all -= 1;
+        taken.all -= self.count;
         let Some(who) = &self.who else { return };
         match taken.of.get_mut(who) {
-            Some(own) if *own > 1 => *own -= 1,
+            Some(own) if *own > self.count => *own -= self.count,
             _ => drop(taken.of.remove(who)),
         }
     }

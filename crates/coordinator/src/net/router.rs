@@ -10,23 +10,24 @@ use futures::future::BoxFuture;
 use muster_proto::APPLIED;
 use muster_proto::limits::MESSAGE_BYTES_MAX;
 use tokio::time::Instant;
-use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::server::NamedService;
+use tonic::{Code, Status};
 
 use crate::api::cluster_service::ClusterService;
-use crate::api::methods::{self, Route, Weight};
+use crate::api::methods::{self, Method, Route, Weight};
 use crate::api::restarts_service::RestartsService;
 use crate::api::service::RunsService;
-use crate::auth::audit::AuditedCall;
+use crate::auth::audit::{self, AuditedCall};
 use crate::auth::gate;
-use crate::auth::tenant::Tenant;
+use crate::auth::tenant::{Sight, Tenant};
 use crate::backups::service::BackupsService;
 use crate::blobs::service::BlobsService;
 use crate::leader::worker_service::WorkersService;
-use crate::limits::{FORWARD_PAUSE_MS, FORWARD_WAIT_MS_MAX, REQUEST_MS_MAX};
+use crate::limits::{CALLS_MAX, FORWARD_PAUSE_MS, FORWARD_WAIT_MS_MAX, REQUEST_MS_MAX};
 use crate::net::admission::Entry;
+use crate::net::budget::Budget;
 use crate::net::forward::{self, Answerer, FRAME_HEADER_BYTES, Repeatable};
 use crate::net::http::HttpService;
 use crate::shared::Shared;
@@ -41,6 +42,7 @@ use crate::stubs::workers_server::WorkersServer;
 /// connections.
 struct Services {
     shared: Arc<Shared>,
+    budget: Budget,
     http: Arc<HttpService>,
     runs: RunsServer<RunsService>,
     cluster: ClusterServer<ClusterService>,
@@ -60,6 +62,7 @@ impl Services {
         let blobs = BlobsServer::new(BlobsService::new(Arc::clone(shared)));
         Self {
             shared: Arc::clone(shared),
+            budget: Budget::new(),
             http: HttpService::new(shared),
             runs: runs.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
             workers: workers.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
@@ -114,10 +117,19 @@ impl Services {
         if let Err(refused) = gate::admit(&self.shared, &mut request, method.role) {
             return refused.into_http();
         }
-        let weight = method.weight;
-        if let Err(refused) = self.shared.admission.admit(weight, self.shared.is_leading()) {
+        if let Err(refused) = self.shared.admission.admit(method.weight, self.shared.is_leading()) {
             return refused.into_http();
         }
+        let Some(call) = self.budget.begin(&request) else {
+            let full = format_args!("it has no room for more of this caller's calls ({CALLS_MAX} for all callers)");
+            return self.shared.admission.full(full).into_http();
+        };
+        let request = request.map(|body| call.count_request(body, method.takes_stream()));
+        self.route(request, method).await.map(|body| call.count_reply(body))
+    }
+
+    async fn route(&self, request: http::Request<Body>, method: &Method) -> http::Response<Body> {
+        let weight = method.weight;
         match method.route {
             Route::Here => self.answer_locally(request).await,
             Route::Stream => {
@@ -168,9 +180,20 @@ impl Services {
         };
         let response = self.ask_until_answered(&request, route, was_forwarded).await;
         if let Some((audit, asked)) = audited {
-            audit.answered(&asked, request.message(), response.headers());
+            match self.hidden_run(&request, &response) {
+                Some(run_id) => audit.hidden(&asked, run_id),
+                None => audit.answered(&asked, request.message(), response.headers()),
+            }
         }
         response
+    }
+
+    /// Returns the id of the run that the caller did not find because it belongs to another tenant.
+    fn hidden_run(&self, request: &Repeatable, response: &http::Response<Body>) -> Option<String> {
+        let tenant = request.tenant()?;
+        Status::from_header_map(response.headers()).filter(|status| status.code() == Code::NotFound)?;
+        let run_id = audit::run_of(request.message())?;
+        self.shared.read(|state| Sight(Some(tenant)).check(state, &run_id)).is_err().then_some(run_id)
     }
 
     async fn ask_until_answered(

@@ -19,6 +19,7 @@ use tonic::transport::Channel;
 use super::app::App;
 use super::limits::{FRESH_WAIT_MAX, PAGE_ITEMS, PAGE_ITEMS_MAX};
 use super::problem::{Problem, Reply};
+use crate::auth::audit::AuditedCall;
 use crate::auth::caller::Caller;
 use crate::auth::tenant::{Sight, Tenant};
 use crate::auth::{gate, guard};
@@ -45,6 +46,7 @@ pub(super) struct Visitor {
     pub(super) stale_as_of: Option<u64>,
     tenant: Option<Tenant>,
     credentials: HeaderMap,
+    call: AuditedCall,
 }
 
 impl FromRequestParts<Arc<App>> for Visitor {
@@ -71,6 +73,7 @@ impl FromRequestParts<Arc<App>> for Visitor {
             stale_as_of: (!is_fresh).then(|| shared.consensus.applied()),
             credentials: credentials.map(|(name, value)| (name.clone(), value.clone())).collect(),
             tenant: request.extensions().get().cloned(),
+            call: AuditedCall::of(&request, false),
         })
     }
 }
@@ -89,7 +92,13 @@ impl Visitor {
 
     /// Returns the key and the summary of a run that the caller may see.
     pub(super) fn run(&self, id: &str) -> Result<(u64, RunSummary), Problem> {
-        Ok(self.app.shared.read(|state| self.sight().run(state, id).map(|run| (run.key(), view::run_summary(run))))?)
+        let shared = &self.app.shared;
+        if let Some(audit) = &shared.config.audit
+            && shared.read(|state| self.sight().check(state, id)).is_err()
+        {
+            audit.hidden(&self.call, id.to_owned());
+        }
+        Ok(shared.read(|state| self.sight().run(state, id).map(|run| (run.key(), view::run_summary(run))))?)
     }
 
     /// Answers with JSON.

@@ -33,6 +33,8 @@ struct Inner {
     held: watch::Sender<bool>,
     /// True if a majority confirms that this node leads.
     confirmed: AtomicBool,
+    /// True while the lease of the leader holds.
+    sure: AtomicBool,
     /// Makes entries land in the order in which they were proposed.
     order: tokio::sync::Mutex<()>,
     /// Number of proposed entries that are held back.
@@ -53,6 +55,7 @@ impl MemConsensus {
             leadership: watch::Sender::new(Leadership { term: 1, is_leader: true, ..Leadership::default() }),
             held: watch::Sender::new(false),
             confirmed: AtomicBool::new(true),
+            sure: AtomicBool::new(true),
             order: tokio::sync::Mutex::default(),
             in_flight: watch::Sender::new(0),
             fatal: watch::Sender::new(None),
@@ -98,6 +101,10 @@ impl MemConsensus {
     pub async fn until_in_flight_are(&self, count: usize) {
         let mut in_flight = self.0.in_flight.subscribe();
         let _ = in_flight.wait_for(|entries| *entries >= count).await.expect("the log lives");
+    }
+
+    pub fn set_sure(&self, sure: bool) {
+        self.0.sure.store(sure, Ordering::Relaxed);
     }
 
     pub fn in_flight(&self) -> usize {
@@ -264,7 +271,7 @@ impl Consensus for MemConsensus {
     }
 
     fn leads_surely(&self) -> bool {
-        self.0.leadership.borrow().is_leader
+        self.0.leadership.borrow().is_leader && self.0.sure.load(Ordering::Relaxed)
     }
 
     fn members(&self) -> Vec<Member> {
