@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Upgrades a cluster of three coordinators and a worker from one muster to another while a run is going on.
 
-  tools/upgrade.py OLD NEW        both are binaries: see docs/testing.md
+  tools/upgrade.py [OLD] NEW      both are binaries; without OLD, the first release is built, once
 
 In each order of the nodes, with snapshots from the old muster to the new one and back: every task of the run must pass in
 its first attempt, no request may fail meanwhile, and all nodes must have the same state.
@@ -13,6 +13,7 @@ from __future__ import annotations
 import argparse
 import itertools
 import json
+import os
 import socket
 import subprocess
 import tempfile
@@ -26,6 +27,21 @@ TASKS = 480
 SLOTS = 4
 SNAPSHOTS_KEPT = 2
 READY_S = 30
+RELEASE = "7e6b29f"
+ROOT = Path(__file__).resolve().parents[1]
+
+
+def released() -> Path:
+    """The binary of the first release, built from this repository's history and kept below target/."""
+    source = ROOT / "target" / "released" / RELEASE
+    binary = source / "target/debug/muster"
+    if not binary.exists():
+        source.mkdir(parents=True, exist_ok=True)
+        archive = subprocess.run(["git", "archive", RELEASE], cwd=ROOT, check=True, stdout=subprocess.PIPE).stdout
+        subprocess.run(["tar", "-x"], cwd=source, input=archive, check=True)
+        env = os.environ | {"CARGO_TARGET_DIR": str(source / "target")}
+        subprocess.run(["cargo", "build", "--locked"], cwd=source, env=env, check=True)
+    return binary
 
 
 def free_addresses(count: int) -> list[str]:
@@ -158,13 +174,13 @@ def upgrade(old: str, new: str, order: tuple[int, ...]) -> list[str]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("old")
+    parser.add_argument("old", nargs="?")
     parser.add_argument("new")
     parser.add_argument("--orders", type=int, default=6, help="how many of the six orders")
     given = parser.parse_args()
-    is_wrong = False
+    old, is_wrong = Path(given.old or released()), False
     for order in list(itertools.permutations(range(3)))[: given.orders]:
-        wrong = upgrade(str(Path(given.old).resolve()), str(Path(given.new).resolve()), order)
+        wrong = upgrade(str(old.resolve()), str(Path(given.new).resolve()), order)
         print(f"n{order[0]}, n{order[1]}, n{order[2]}: {'; '.join(wrong) or 'right'}", flush=True)
         is_wrong |= bool(wrong)
     return int(is_wrong)

@@ -111,7 +111,7 @@ impl RaftHandle {
     }
 
     /// Checks a node that is to be added. Returns its member entry if it is already a member.
-    fn check_new(&self, welcome: &Welcome, address: &str) -> Result<Option<Member>, ChangeError> {
+    pub(crate) fn check_new(&self, welcome: &Welcome, address: &str) -> Result<Option<Member>, ChangeError> {
         let members = self.members();
         let name = &welcome.name;
         let (reads, written) = (welcome.reads.max(1), self.read(State::format));

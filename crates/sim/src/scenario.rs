@@ -138,11 +138,16 @@ pub(crate) struct Scenario {
     pub(crate) local_recovery: bool,
     /// True if clocks may drift more than is allowed.
     pub(crate) wild_clocks: bool,
-    /// Number of entries written in format 1. Until then some coordinator runs an older muster.
+    /// Number of entries written in an older format. Until then some coordinator runs an older muster.
     pub(crate) older_entries: u64,
 }
 
 impl Scenario {
+    /// Returns the format of the first [`Self::older_entries`].
+    pub(crate) fn older_format(&self) -> u32 {
+        1 + self.older_entries as u32 % (muster_proto::version::LOG_ENTRY_FORMAT - 1)
+    }
+
     /// Draws the scenario of a seed.
     pub(crate) fn draw(rng: &mut Rng) -> Self {
         let faults_until_us = rng.between((20, 100)) * SECOND;
@@ -296,7 +301,7 @@ impl fmt::Display for Scenario {
         writeln!(f, "{:?}", self.log)?;
         let (ppm, local, wild) = (&self.leader_clocks_ppm, self.local_recovery, self.wild_clocks);
         writeln!(f, "leases of {:?} ms, farewells {}", self.lease_ttls_ms, self.farewells)?;
-        writeln!(f, "entries in format 1: {}", self.older_entries)?;
+        writeln!(f, "entries in format {}: {}", self.older_format(), self.older_entries)?;
         writeln!(f, "tick {} ms, leaders' clocks {ppm:?} ppm, local recovery {local}, wild clocks {wild}", self.tick_ms)
     }
 }

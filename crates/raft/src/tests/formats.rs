@@ -3,6 +3,7 @@
 use muster_proto::version::LOG_ENTRY_FORMAT;
 
 use super::support::{propose_runs, started};
+use crate::peer::messages::Welcome;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn newest_format_needs_all_members() {
@@ -17,4 +18,15 @@ async fn newest_format_needs_all_members() {
     }
     propose_runs(&node, 0..1).await;
     assert_eq!(node.read(muster_core::State::format), LOG_ENTRY_FORMAT);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn older_node_cannot_be_added() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = started(dir.path()).await;
+    propose_runs(&node, 0..1).await;
+    let welcome = |reads| Welcome { name: "late".into(), reads, ..Welcome::default() };
+    let refused = node.check_new(&welcome(0), "late:1").unwrap_err().to_string();
+    assert!(refused.contains(&format!("format 1, but the cluster has written format {LOG_ENTRY_FORMAT}")), "{refused}");
+    assert!(node.check_new(&welcome(LOG_ENTRY_FORMAT), "late:1").is_ok());
 }

@@ -17,7 +17,7 @@ impl World {
             let Some(leader) = &mut self.leader else { return };
             entry.wall_ms = self.node_clocks[leader.node].wall_ms(now_us);
             if number <= self.scenario.older_entries {
-                entry.format = 1;
+                entry.format = self.scenario.older_format();
             }
             leader.in_flight.push_back((number, entry));
             let commit_us = now_us + self.chance.leader.between(self.scenario.log.commit_us);
