@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from muster_pytest import capture, environment, opened, processes, shutdown, wire
+from muster_pytest.heap import Heap
 from muster_pytest.plugin import Plugin
 
 _exit = os._exit
@@ -44,9 +45,11 @@ def run(arguments):
         plugin.held.release()
     if plugin.runner is not None:
         left = processes.end_left()
+        plugin.watch.opened.note_own(plugin.runner.connection.descriptor)
         if not plugin.whole:
             plugin.runner.journal.keep_left(left + processes.threads_left(plugin.runner, pools=False))
-            leave(exit_code_of_runner(plugin, code))
+            own = filter(None, (plugin.runner.context.stdio, context.directory, os.devnull))
+            leave(exit_code_of_runner(plugin, code), plugin.watch.opened, tuple(own))
         processes.tell(left)
         plugin.watch.opened.note_own(plugin.runner.words.descriptor)
     if plugin.template is not None:
@@ -59,7 +62,7 @@ def run(arguments):
     threads = processes.threads_left(plugin.runner) if plugin.whole else []
     if threads:
         processes.tell(threads)
-        leave(code)
+        leave(code, plugin.watch.opened, ())
     return code
 
 
@@ -84,9 +87,10 @@ def exit_code_of_runner(plugin, code):
     return int(plugin.runner.leftover_failed)
 
 
-def leave(code):
+def leave(code, files, own):
     """Ends this process as Python does, but for threads that a test left running: they do not keep it."""
     atexit._run_exitfuncs()
     capture.flush()
-    opened.write_out()
+    if files.has_files(own):
+        Heap().flush_files()
     _exit(code)

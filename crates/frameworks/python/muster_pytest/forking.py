@@ -9,7 +9,8 @@ import threading
 import warnings
 import weakref
 
-from muster_pytest import capture, limits, opened
+from muster_pytest import capture, limits
+from muster_pytest.heap import Heap
 
 _poll, _getppid = select.poll, os.getppid
 
@@ -115,7 +116,7 @@ def fork():
 def settle_memory():
     """What was loaded and is still there is old: no runner's collector looks at it soon, which would copy its pages."""
     gc.collect()
-    opened.write_out()
+    Heap().flush_files()
 
 
 def fork_away(seeded):

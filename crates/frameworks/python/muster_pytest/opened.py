@@ -6,37 +6,16 @@ files that are read, logs, muster's own descriptors and pytest's.
 
 from __future__ import annotations
 
-import _io
-import gc
-import io
 import os
 import socket
 import stat
 import sys
 from collections.abc import Iterator
-from itertools import compress, repeat
 
 SQLITE = b"SQLite format 3\0"
 # As the kernel writes it: of TCP the state, of a local socket a flag.
 LISTENING = "0A"
 ACCEPTS = 0x10000
-
-# Files that keep what is written to them for a while.
-BUFFERED = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)
-
-
-def write_out() -> None:
-    """Writes what is buffered for open files. A forked process would write it again, and one that ends without Python's own
-    end would lose it."""
-    objects = gc.get_objects()
-    # These loops run in C, because a suite has hundreds of thousands of objects.
-    for each in compress(objects, map(issubclass, map(type, objects), repeat(_io._IOBase))):
-        if issubclass(type(each), BUFFERED):
-            try:
-                each.flush()
-            except (OSError, ValueError):
-                # Closed, or only read.
-                continue
 
 
 class Opened:
@@ -53,6 +32,15 @@ class Opened:
     def is_all_closed(self) -> bool:
         """Whether nothing new is open. False where that cannot be seen."""
         return bool(self.before) and self.before.issuperset(filter(None, map(identity, descriptors())))
+
+    def has_files(self, own: tuple[str, ...]) -> bool:
+        """Whether the suite may have a file open. Paths that begin like one of `own` are muster's."""
+        for descriptor in descriptors():
+            known = identity(descriptor)
+            if known is None or known in self.before or os.readlink(f"/proc/self/fd/{descriptor}").startswith(own):
+                continue
+            return True
+        return not self.before
 
     def shared(self) -> Iterator[str]:
         """What forked processes would disturb one another with, in words."""

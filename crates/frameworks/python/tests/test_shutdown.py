@@ -41,3 +41,19 @@ def test_a_suite_without_finalizers_is_not_freed(suite, keeper):
     keeper.run_all(env={"MUSTER_SLOTS": "1", "MUSTER_ONLY_WORKER": "1", "PYTHONPATH": str(folder)})
     assert keeper.finish()[0] == 0
     assert int((folder / "frozen").read_text()) > 10_000
+
+
+@pytest.mark.parametrize("opens", ["kept = open('log', 'a')", "kept = None"])
+def test_forked_runner_flushes_files_left_open(suite, keeper, opens):
+    folder = suite(
+        test_a=f"""
+        {opens}
+        def test_0():
+            global kept
+            kept = kept or open("log", "a")
+            kept.write("once")
+        """
+    )
+    keeper.run_all()
+    assert keeper.finish()[0] == 0
+    assert (folder / "log").read_text() == "once"

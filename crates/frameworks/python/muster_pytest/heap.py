@@ -1,0 +1,34 @@
+"""Finds objects by their type. Each pass over all objects takes about 10 ms in a small suite, so there are few."""
+
+from __future__ import annotations
+
+import _io
+import gc
+import io
+from itertools import compress, count, repeat
+from typing import Any
+
+# Files that keep what is written to them for a while.
+BUFFERED = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)
+
+
+class Heap:
+    """The objects that the garbage collector knows now."""
+
+    def __init__(self) -> None:
+        self.objects = gc.get_objects()
+        self.types = list(map(type, self.objects))
+
+    def instances(self, kind: type) -> list[Any]:
+        # This loop runs in C, and touches only the types.
+        return [self.objects[at] for at in compress(count(), map(issubclass, self.types, repeat(kind)))]
+
+    def flush_files(self) -> None:
+        """A forked process would write buffered data again, and one that ends without Python's own end would lose it."""
+        for file in self.instances(_io._IOBase):
+            if issubclass(type(file), BUFFERED):
+                try:
+                    file.flush()
+                except (OSError, ValueError):
+                    # Closed, or only read.
+                    continue
