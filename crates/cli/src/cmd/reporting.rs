@@ -23,6 +23,8 @@ use crate::report::{Event, Reports};
 pub(crate) struct Reporting {
     pub(crate) reports: Reports,
     junit: Option<(Junit, String)>,
+    /// Outcome of adding the results to that file, once this is done.
+    junit_filled: Option<Result<(), Failure>>,
     run_id: String,
     /// Reasons why the run is not green although its results are: exit code and message.
     spoiled: Vec<(u8, String)>,
@@ -46,7 +48,7 @@ impl Reporting {
             reports.add(path.display().to_string(), events);
         }
         let junit = args.junit.as_deref().map(|path| junit(path, run_id)).transpose()?;
-        Ok(Self { reports, junit, run_id: run_id.to_owned(), spoiled: Vec::new() })
+        Ok(Self { reports, junit, junit_filled: None, run_id: run_id.to_owned(), spoiled: Vec::new() })
     }
 
     /// Also writes a JUnit file to `path`, unless the user chose another path. An empty path is ignored.
@@ -100,6 +102,21 @@ impl Reporting {
         run
     }
 
+    /// Adds the results to the JUnit file, if that is still to do, while `wait` waits for the end of the framework.
+    pub(crate) async fn fill_junit_during<T>(
+        &mut self,
+        context: &Context,
+        run: &RunSummary,
+        wait: impl AsyncFnOnce(&mut Reports) -> T,
+    ) -> T {
+        let fill = async {
+            if let Some((junit, _)) = self.junit.as_mut().filter(|_| self.junit_filled.is_none()) {
+                self.junit_filled = Some(Box::pin(fill_junit(context, junit, run)).await);
+            }
+        };
+        tokio::join!(wait(&mut self.reports), fill).0
+    }
+
     /// Sends the end of the run to the reports, writes the JUnit file, and returns the exit code. That is the run's own
     /// code, unless a requested report or the end of the framework has a worse problem.
     pub(crate) async fn finish(mut self, context: &Context, run: &RunSummary) -> u8 {
@@ -107,8 +124,9 @@ impl Reporting {
         self.reports.tell(Event::Ended(run));
         let (forgiven, mut spoiled): (Vec<_>, Vec<_>) = self.spoiled.drain(..).partition(|(code, _)| *code == OK);
         spoiled.extend(self.reports.broken().iter().map(|line| (INCOMPLETE, line.clone())));
-        if let Some((junit, path)) = self.junit.take()
-            && let Err(failure) = write_junit(context, junit, run).await
+        self.fill_junit_during(context, run, async |_| ()).await;
+        if let Some(((junit, path), filled)) = self.junit.take().zip(self.junit_filled.take())
+            && let Err(failure) = filled.and_then(|()| finish_junit(junit, run))
         {
             spoiled.push((INCOMPLETE, format!("cannot write --junit {path}: {failure}")));
         }
@@ -146,6 +164,15 @@ pub(super) fn junit(path: &Path, run_id: &str) -> Result<(Junit, String), Failur
 }
 
 pub(super) async fn write_junit(context: &Context, mut junit: Junit, run: &RunSummary) -> Result<(), Failure> {
+    fill_junit(context, &mut junit, run).await?;
+    finish_junit(junit, run)
+}
+
+fn finish_junit(junit: Junit, run: &RunSummary) -> Result<(), Failure> {
+    junit.finish(run).map_err(|error| Failure::incomplete(error.to_string()))
+}
+
+async fn fill_junit(context: &Context, junit: &mut Junit, run: &RunSummary) -> Result<(), Failure> {
     let mut reader = Reader::open(&context.place).await?;
     let with_specs = is_framework(run);
     let mut request = ListTasksRequest { run_id: run.run_id.clone(), with_specs, ..Default::default() };
@@ -168,9 +195,8 @@ pub(super) async fn write_junit(context: &Context, mut junit: Junit, run: &RunSu
             junit.add(run, row, item, output.as_deref());
         }
         if page.next_index == 0 {
-            break;
+            return Ok(());
         }
         request.from_index = page.next_index;
     }
-    junit.finish(run).map_err(|error| Failure::incomplete(error.to_string()))
 }
