@@ -3,6 +3,7 @@
 
 Each cluster is idle first. Then a worker keeps all processors busy with tests, and the leader is killed, stopped and cut off.
 Exits with 1 after an election without a fault, a failover above ten round trips and a second, or a test that did not pass at once.
+The pause between two results may be half a second longer than the failover, for the worker to connect again.
 Needs root, iproute2, and strace for slow disks.
 """
 
@@ -29,6 +30,7 @@ NODES = range(3)
 FAULTS = ("killed", "stopped", "cut off")
 READY_S = 60
 TEST_S = 0.1
+WORKER_S = 0.5
 BUSY_TEST = f"timeout {TEST_S} sh -c 'while :; do :; done'; true"
 SLOTS = len(os.sched_getaffinity(0))
 
@@ -150,13 +152,16 @@ def measure(cluster: Cluster, round_trip_ms: int, seconds: int, trials: int) -> 
     with busy(cluster, leader, seconds):
         pass
     elections = cluster.leader()[1] - term
+    if not trials:
+        print(f"| {round_trip_ms} ms | {cluster.fsync_ms} ms | {elections} |{' - |' * (len(FAULTS) + 2)}", flush=True)
+        return elections == 0
     failovers = [[fail_over(cluster, fault) for _ in range(trials)] for fault in FAULTS]
     writes = [max(write for write, _ in each) for each in failovers]
     silence = max(silence for each in failovers for _, silence in each)
     limit = 1 + round_trip_ms / 100
     cells = " | ".join(f"{figure:.2f} s" for figure in (*writes, limit, silence))
     print(f"| {round_trip_ms} ms | {cluster.fsync_ms} ms | {elections} | {cells} |", flush=True)
-    return elections == 0 and max(writes) <= limit
+    return elections == 0 and max(writes) <= limit and silence <= max(writes) + WORKER_S
 
 
 def main() -> None:

@@ -45,7 +45,7 @@ pub const KEEPER_DEATHS_MAX: u32 = 5;
 /// Maximum number of unsent messages for the coordinator. With more than that, the worker drops the stream and dials
 /// again.
 pub(crate) const OUTGOING_MESSAGES_MAX: usize = 1_024;
-/// Time that a coordinator has to answer before the worker tries the next one; doubles up to `DIAL_MS_MAX`.
+/// Time that a coordinator has to answer before the worker tries the next one; grows up to `DIAL_MS_MAX`.
 pub(crate) const DIAL_MS_MIN: u64 = 500;
 /// See `DIAL_MS_MIN`.
 pub(crate) const DIAL_MS_MAX: u64 = 8_000;
@@ -55,7 +55,7 @@ pub(crate) const ANSWER_LATE_MS: u64 = 200;
 pub(crate) const PROBE_OTHERS_MS: [u64; 6] = [100, 175, 250, 400, 700, 1_200];
 /// Time after which these checks begin again.
 pub(crate) const PROBE_ROUND_MS: u64 = 2_000;
-/// Wait before the first redial; doubles up to `RECONNECT_MS_MAX`. Half of it is random.
+/// Wait before the first redial; grows with the outage, up to `RECONNECT_MS_MAX`. Half of it is random.
 pub(crate) const RECONNECT_MS_MIN: u64 = 10;
 /// See `RECONNECT_MS_MIN`.
 pub(crate) const RECONNECT_MS_MAX: u64 = 2_000;

@@ -57,7 +57,8 @@ pub(crate) struct Uplink {
     at: usize,
     state: State,
     outgoing: Option<mpsc::Sender<WorkerMessage>>,
-    failures: u32,
+    /// Time since which no coordinator has sent a message; `None` while one does.
+    down_since: Option<Instant>,
     /// Reason for the last loss of the stream to each coordinator. The same reason is logged only once.
     lost_because: Vec<String>,
     /// True for each coordinator whose last answer was a refusal that it would repeat.
@@ -80,7 +81,7 @@ impl Uplink {
             at: 0,
             state: State::Waiting(Instant::now()),
             outgoing: None,
-            failures: 0,
+            down_since: Some(Instant::now()),
             lost_because: vec![String::new(); count],
             refused: vec![false; count],
         }
@@ -112,7 +113,7 @@ impl Uplink {
                     self.probe = None;
                     match message {
                         Ok(Some(CoordinatorMessage { kind: Some(said) })) => {
-                            self.failures = 0;
+                            self.down_since = None;
                             let at = self.at % self.channels.len();
                             self.refused[at] = false;
                             return LinkEvent::Said(said);
@@ -138,7 +139,7 @@ impl Uplink {
         // A timeout is not a rejection, and the next coordinator may work. Slow coordinators get more time in the next
         // round.
         let least = if self.channels.len() > 1 { DIAL_MS_MIN } else { DIAL_MS_MAX };
-        let limit = Duration::from_millis((least << self.failures.min(10)).min(DIAL_MS_MAX));
+        let limit = Duration::from_millis(least.saturating_add(self.down_ms()).min(DIAL_MS_MAX));
         let dialling = async move {
             let late = |_| Status::deadline_exceeded(format!("no answer within {} ms", limit.as_millis()));
             Ok(tokio::time::timeout(limit, client.session(request)).await.map_err(late)??.into_inner())
@@ -161,14 +162,12 @@ impl Uplink {
     pub(crate) fn redial(&mut self) {
         self.at = self.at.wrapping_add(1);
         (self.outgoing, self.probe) = (None, None);
-        self.state = State::Waiting(Instant::now() + self.pause());
-        self.failures = self.failures.saturating_add(1);
+        self.down_since.get_or_insert_with(Instant::now);
+        self.state = State::Waiting(Instant::now() + pause(self.down_ms()));
     }
 
-    /// Returns the pause before the next dial. Half of it is random, so that many workers do not dial at the same time.
-    fn pause(&self) -> Duration {
-        let longest = RECONNECT_MS_MIN.saturating_mul(1 << self.failures.min(20)).min(RECONNECT_MS_MAX);
-        Duration::from_millis(longest / 2 + rand::random::<u64>() % (longest / 2 + 1))
+    fn down_ms(&self) -> u64 {
+        self.down_since.map_or(0, |since| u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
     /// Handles a lost stream. A coordinator that rejects this worker may have outdated files, so the worker also tries
@@ -191,6 +190,13 @@ impl Uplink {
         }
         LinkEvent::Lost(reason)
     }
+}
+
+/// Returns the pause before the next dial: at most a quarter of the outage so far, so that an election costs little
+/// more than it takes. Half of it is random, so that many workers do not dial at the same time.
+fn pause(down_ms: u64) -> Duration {
+    let longest = (down_ms / 4).clamp(RECONNECT_MS_MIN, RECONNECT_MS_MAX);
+    Duration::from_millis(longest / 2 + rand::random::<u64>() % (longest / 2 + 1))
 }
 
 /// Returns true if a coordinator would repeat this refusal.
@@ -217,5 +223,25 @@ pub(crate) fn reason(status: &Status) -> String {
         said.to_owned()
     } else {
         format!("{said}: {from}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the time of the first dial after an outage in which each dial fails at once, and the number of dials.
+    fn back_after(outage_ms: u64) -> (u64, u32) {
+        let (mut down_ms, mut dials) = (0, 0);
+        while down_ms < outage_ms {
+            (down_ms, dials) = (down_ms + pause(down_ms).as_millis() as u64, dials + 1);
+        }
+        (down_ms, dials)
+    }
+
+    #[test]
+    fn redials_are_prompt_and_become_rare() {
+        assert!(back_after(300).0 < 375);
+        assert!(back_after(60_000).1 < 120);
     }
 }
