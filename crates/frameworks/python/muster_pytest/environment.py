@@ -48,8 +48,8 @@ class Context:
         self.slots = int(given.get("MUSTER_SLOTS") or 1)
         self.only_worker = bool(given.get("MUSTER_ONLY_WORKER"))
         # No other process will run tests of the suite.
-        one_slot = given.get("MUSTER_SLOTS") == "1" and self.only_worker
-        self.alone = one_slot or bool(given.get("MUSTER_ONE_PROCESS"))
+        self.one_slot = given.get("MUSTER_SLOTS") == "1" and self.only_worker
+        self.alone = self.one_slot or bool(given.get("MUSTER_ONE_PROCESS"))
         # After so many failures the session is over, as pytest's --maxfail has it; 0: as that says. None: a test that fails may
         # be tried again, and only muster knows.
         told = given.get("MUSTER_FAILURES_MAX")

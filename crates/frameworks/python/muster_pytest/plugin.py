@@ -158,7 +158,9 @@ class Plugin:
             self.finished = True
             if self.whole:
                 self.template.end_whole(self.runner)
-        garbage.spare_collections(ran_tests=self.runner is not None, exact=bool(self.whole or why))
+        # A suite that stays in one process only because it is quick ends as it did in forked runners.
+        exact = bool(why or self.context.one_slot or self.listing.one_process)
+        garbage.spare_collections(ran_tests=self.runner is not None, exact=exact)
         return True
 
     def tell(self, session, failed, why):
