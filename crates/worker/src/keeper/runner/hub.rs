@@ -121,8 +121,7 @@ impl Hub {
             connection.open = false;
             return false;
         }
-        connection.flush();
-        connection.open
+        connection.flush() && connection.open
     }
 
     /// Forgets a process that has exited.
@@ -139,14 +138,18 @@ impl Drop for Hub {
 }
 
 impl Connection {
-    fn flush(&mut self) {
+    /// Returns false if the process has closed its end. The connection then stays open until its messages are read.
+    fn flush(&mut self) -> bool {
         let mut sent = 0;
         while self.open && sent < self.unsent.len() {
             match write(&self.socket, &self.unsent[sent..]) {
                 Ok(more) => sent += more,
                 Err(Errno::AGAIN) => break,
                 Err(Errno::INTR) => {}
-                Err(_) => self.open = false,
+                Err(_) => {
+                    self.unsent.clear();
+                    return false;
+                }
             }
         }
         self.unsent.drain(..sent);
@@ -154,6 +157,7 @@ impl Connection {
             complain(&format!("runner {:?} left {} bytes unread: disconnected", self.id, self.unsent.len()));
             self.open = false;
         }
+        true
     }
 
     fn receive(&mut self, key: &str, heard: &mut Vec<Incoming>) {
@@ -205,5 +209,30 @@ impl Connection {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    fn say(socket: &mut UnixStream, json: &str) {
+        socket.write_all(&[&(json.len() as u32).to_be_bytes(), json.as_bytes()].concat()).unwrap();
+    }
+
+    #[test]
+    fn failed_write_loses_no_unread_message() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut hub = Hub::new(&dir.path().join("spool"), "12345678".into()).unwrap();
+        let mut runner = UnixStream::connect(hub.path()).unwrap();
+        say(&mut runner, r#"{"type":"hello","role":"runner","id":7,"key":"12345678","pid":1}"#);
+        assert_eq!(hub.receive().unwrap().len(), 1);
+        say(&mut runner, r#"{"type":"start","token":3}"#);
+        runner.shutdown(std::net::Shutdown::Both).unwrap();
+        assert!(!hub.tell(7, &KeeperMessage::Drained {}));
+        let heard = [hub.receive().unwrap(), hub.receive().unwrap()].into_iter().flatten();
+        assert!(matches!(Vec::from_iter(heard)[..], [(7, Some(RunnerMessage::Start { token: 3 })), (7, None)]));
     }
 }
