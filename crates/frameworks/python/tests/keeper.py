@@ -152,9 +152,9 @@ class Runner:
                     self.channel.send("drained")
         return [self.results[item] for item in items]
 
-    def take_from(self, waiting):
+    def take_from(self, first, waiting):
         """Runs groups of tests until none waits."""
-        mine = deque()
+        mine = deque(first)
         in_flight = 0
         while True:
             message = self.next()
@@ -365,8 +365,10 @@ class Keeper:
 
         runners = [start(slot) for slot in range(slots)]
         waiting = groups(self.rows())
+        # Otherwise a quick runner could take all tests.
+        firsts = [waiting.popleft() if waiting else () for _ in runners]
         with ThreadPoolExecutor(slots) as pool:
-            for done in [pool.submit(runner.take_from, waiting) for runner in runners]:
+            for done in [pool.submit(runner.take_from, first, waiting) for runner, first in zip(runners, firsts)]:
                 done.result()
         self.results = {name: result for runner in runners for name, result in runner.results.items()}
         assert sorted(self.results) == sorted(names)
