@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::api::refusal::End;
 use crate::consensus::ClusterChange;
-use crate::limits::{CHECKSUM_ASKED_EVERY_MS, CHECKSUM_WAIT_MS_MAX};
+use crate::limits::{CHECKSUM_ASKED_EVERY_MS, CHECKSUM_LINGER_MS_MAX, CHECKSUM_WAIT_MS_MAX};
 use crate::shared::Shared;
 use crate::stubs::cluster_client::ClusterClient;
 
@@ -83,6 +83,12 @@ async fn compare_once(shared: &Arc<Shared>, Marked { index, stored }: Marked) {
         }
         Finding::Odd => {
             shared.counters.states_differ.inc();
+            // This node's metrics end with it, so the others must have seen the difference, too.
+            let asking = answers.iter().filter(|(_, sum)| sum.is_some()).count();
+            let asked = shared.checksums.until_answered(index, asking);
+            if tokio::time::timeout(Duration::from_millis(CHECKSUM_LINGER_MS_MAX), asked).await.is_err() {
+                tracing::warn!(index, "not all other nodes have asked for the differing checksum");
+            }
             end_for_good(shared, index).await;
         }
     }

@@ -239,6 +239,8 @@ pub const BLOB_ASK_MS_MAX: u64 = 5_000;
 pub(crate) const CHECKSUMS_KEPT: usize = 4;
 /// Interval between requests for another node's checksum, which may not exist yet, in milliseconds.
 pub(crate) const CHECKSUM_ASKED_EVERY_MS: u64 = 2_000;
+/// Maximum time for which a node with a differing state waits for the others to ask, in milliseconds.
+pub(crate) const CHECKSUM_LINGER_MS_MAX: u64 = 3 * CHECKSUM_ASKED_EVERY_MS;
 /// Maximum time to wait for another node's checksum, in milliseconds.
 pub(crate) const CHECKSUM_WAIT_MS_MAX: u64 = 60_000;
 

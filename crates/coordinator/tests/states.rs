@@ -98,6 +98,8 @@ async fn diverged_node_stops_permanently() {
     pass_time(&cluster).await;
     let why = cluster.nodes[2].failed().await;
     assert!(why.contains("the state of n3 differs from that of most coordinators"), "{why}");
+    let counts = async { while !cluster.nodes[0].metrics().await.contains("\nmuster_states_differ_total 1") {} };
+    tokio::time::timeout(Duration::from_secs(60), counts).await.expect("the other nodes count it");
     let ended = cluster.stop(2).await;
     let config = Config::new(ended.data.clone(), "cluster");
     let again = start(cluster.nodes[0].raft.clone(), config, Arc::new(FakeRecovery::default())).await;

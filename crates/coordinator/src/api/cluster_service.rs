@@ -89,7 +89,7 @@ impl Cluster for ClusterService {
     async fn checksum(&self, request: Request<ChecksumRequest>) -> Result<Response<ChecksumReply>, Status> {
         let (node, applied_index) = (self.shared.node.clone(), request.get_ref().at_index);
         if applied_index > 0 {
-            let known = self.shared.checksums.at(applied_index);
+            let known = self.shared.checksums.answer(applied_index);
             let checksum =
                 known.ok_or_else(|| Status::not_found(format!("{node} has no checksum of entry {applied_index}")))?;
             return Ok(Response::new(ChecksumReply { node, applied_index, checksum }));

@@ -13,7 +13,8 @@ use muster_coordinator::{Channels, Config, Consensus, Coordinator, start};
 use muster_proto::layout::DataDir;
 use muster_raft::{PeerAddress, RaftHandle, RaftOptions, RealDisk, Timing};
 use tempfile::TempDir;
-use tokio::net::TcpListener;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::Channel;
 
 use crate::common::FakeRecovery;
@@ -145,6 +146,14 @@ impl Node {
 
     pub(crate) async fn client(&self) -> Client {
         Client::connect_tcp(&self.address, &muster_client::Access::default()).await.expect("the node serves")
+    }
+
+    pub(crate) async fn metrics(&self) -> String {
+        let mut stream = TcpStream::connect(&self.address).await.expect("it listens");
+        let (request, mut answer) = (format!("GET /metrics HTTP/1.1\r\nhost: {}\r\n\r\n", self.address), String::new());
+        stream.write_all(request.as_bytes()).await.expect("it reads");
+        stream.read_to_string(&mut answer).await.expect("it answers");
+        answer
     }
 
     /// Waits until the node has applied a state that meets the condition.
