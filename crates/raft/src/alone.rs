@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use muster_core::LogPosition;
 use muster_proto::v1::command::Kind;
-use muster_proto::v1::{Command, LogEntry, WorkerLost};
+use muster_proto::v1::{Command, Ledger, LogEntry, WorkerLost};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::disk::Disk;
@@ -25,7 +25,7 @@ use crate::seed::seed;
 use crate::type_config::LogId;
 
 /// Cluster information in the directory of a stopped node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
     /// The node.
     pub node: String,
@@ -33,6 +33,12 @@ pub struct Survey {
     pub last: LogPosition,
     /// The other members.
     pub others: Vec<NodeAddress>,
+    /// Unix time at which the leader wrote the last entry, in milliseconds; `None` if only a snapshot holds it.
+    pub written_ms: Option<u64>,
+    /// Id of the newest run.
+    pub newest_run: Option<String>,
+    /// Ids and ledgers of the runs that have not ended.
+    pub open_runs: Vec<(String, Ledger)>,
 }
 
 /// Reads the directory of a stopped node, without changes.
@@ -45,7 +51,19 @@ pub fn survey(raft_dir: &Path, disk: &dyn Disk) -> Result<Survey, StartError> {
     let nodes = machine.membership.nodes().filter(|(id, _)| **id != identity.incarnation);
     let others = nodes.map(|(_, node)| NodeAddress { name: node.name.clone(), address: node.address.clone() });
     let last = machine.applied.as_ref().map(crate::type_config::position).unwrap_or_default();
-    Ok(Survey { node: identity.node, last, others: others.collect() })
+    Ok(Survey {
+        node: identity.node,
+        last,
+        others: others.collect(),
+        written_ms: offline::last_written_ms(raft_dir, disk)?,
+        newest_run: machine.state.runs().next_back().map(|run| run.id().to_owned()),
+        open_runs: machine
+            .state
+            .runs()
+            .filter(|run| !run.ended())
+            .map(|run| (run.id().to_owned(), run.ledger()))
+            .collect(),
+    })
 }
 
 /// Converts the directory to that of the only node in a new cluster. Returns the path where the old directory is kept.

@@ -9,7 +9,7 @@ use crate::disk::Disk;
 use crate::error::{ReadError, StartError};
 use crate::identity::Identity;
 use crate::layout::Layout;
-use crate::machine::Replica;
+use crate::machine::{Replica, commands};
 use crate::snapshot_store;
 use crate::type_config::{Entry, Payload, position};
 use crate::wal_scan::{self, ScannedLog};
@@ -46,6 +46,13 @@ pub(crate) fn read_all(raft_dir: &Path, disk: &dyn Disk) -> Result<Replica, Read
     let mut machine = snapshot_store::load_newest(disk, &layout.snapshots(), purged)?.machine;
     apply_to(&mut machine, &log, log.pointers.last.map(|id| id.index()))?;
     Ok(machine)
+}
+
+/// Returns the leader's Unix time in the last entry that has one, in milliseconds.
+pub(crate) fn last_written_ms(raft_dir: &Path, disk: &dyn Disk) -> Result<Option<u64>, ReadError> {
+    let log = wal_scan::scan(disk, &Layout::new(raft_dir).log())?;
+    let last = log.entries.values().rev().find_map(|entry| commands(entry).transpose()).transpose()?;
+    Ok(last.map(|entry| entry.wall_ms))
 }
 
 fn replay(machine: &mut Replica, log: &ScannedLog) -> Result<(), ReadError> {

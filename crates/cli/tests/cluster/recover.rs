@@ -119,7 +119,8 @@ fn last_coordinator_recovers_alone() {
     advised.says(&format!("{stays} has the longest log")).says("muster recover alone");
     cluster.cluster(&format!("kill {stays}")).exits(0);
     alone(lost[0]).exits(2).says("a majority may still exist");
-    alone(&lost.join(",")).exits(0).says("is the only coordinator of a new cluster");
+    let done = alone(&lost.join(",")).exits(0).says("is the only coordinator of a new cluster");
+    done.says(", written at 20").says("newest run is \"night\"").says("Run \"night\" has no result for");
     cluster.cluster(&format!("start {stays}")).exits(0);
     // The cluster's first worker belonged to the old cluster, so a new one is needed.
     let address = cluster.address(&stays);

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use muster_raft::alone::{Survey, go_on_alone, survey};
 use muster_raft::{RealDisk, StartError};
@@ -17,6 +18,8 @@ use crate::monitor::observation::{Observation, Standing};
 use crate::monitor::observe::observe_fully;
 use crate::out;
 use crate::report::duration;
+
+const OPEN_RUNS_SHOWN: usize = 10;
 
 pub(super) async fn alone(context: &Context, args: &RecoverArgs, endpoints: &Endpoints) -> CommandResult {
     let Some(dir) = context.global.data_dir.as_deref() else {
@@ -34,19 +37,38 @@ pub(super) async fn alone(context: &Context, args: &RecoverArgs, endpoints: &End
     let own = survey(&raft, &RealDisk).map_err(unusable)?;
     let seen = observe_fully(endpoints).await;
     check(&own, &seen, &args.lost)?;
-    let Survey { node, last, .. } = &own;
-    out::complain(&format!(
-        "{node} starts a new cluster from its own data, up to entry {}. Anything acknowledged after that is \
-         lost. Never start {} with their old data again",
-        last.index,
-        args.lost.join(" and ")
-    ));
+    let node = &own.node;
+    out::complain(&losses(&own, &args.lost));
     if !args.yes && !agrees(&[format!("continue with the data of {node} alone")])? {
         return Ok(OK);
     }
     let kept = go_on_alone(&raft, Arc::new(RealDisk), duration::wall_ms_now()).map_err(unusable)?;
     out::put(&next_steps(node, &kept))?;
     Ok(OK)
+}
+
+/// Says where the data ends, in terms that users can compare with what they submitted.
+fn losses(own: &Survey, lost: &[String]) -> String {
+    let written = own.written_ms.map(|ms| humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms)));
+    let written = written.map(|time| format!(", written at {time}")).unwrap_or_default();
+    let mut lines = vec![
+        format!("{} starts a new cluster from its own data, up to entry {}{written}.", own.node, own.last.index),
+        own.newest_run.as_ref().map_or_else(
+            || "It has no runs: all runs are lost.".to_owned(),
+            |run| format!("Its newest run is {run:?}. Later runs and later results are lost."),
+        ),
+    ];
+    for (run, ledger) in own.open_runs.iter().take(OPEN_RUNS_SHOWN) {
+        let (left, all) = (ledger.pending + ledger.leased + ledger.suspect, ledger.selected);
+        lines.push(format!(
+            "Run {run:?} has no result for {left} of {all} tasks. They will be executed, even if they ran before."
+        ));
+    }
+    if own.open_runs.len() > OPEN_RUNS_SHOWN {
+        lines.push(format!("Other runs that have not ended: {}.", own.open_runs.len() - OPEN_RUNS_SHOWN));
+    }
+    lines.push(format!("Never start {} with their old data again.", lost.join(" and ")));
+    lines.join("\n")
 }
 
 fn next_steps(node: &str, kept: &Path) -> String {
@@ -114,7 +136,12 @@ mod tests {
 
     fn own(index: u64) -> Survey {
         let other = |name: &str| NodeAddress { name: name.into(), address: format!("{name}:1") };
-        Survey { node: "a".into(), last: LogPosition { term: 9, index }, others: vec![other("b"), other("c")] }
+        Survey {
+            node: "a".into(),
+            last: LogPosition { term: 9, index },
+            others: vec![other("b"), other("c")],
+            ..Survey::default()
+        }
     }
 
     fn checked(seen: &Observation, lost: &[&str]) -> String {
