@@ -4,6 +4,7 @@
 Each cluster is idle first. Then a worker keeps all processors busy with tests, and the leader is killed, stopped and cut off.
 Exits with 1 after an election without a fault, a failover above ten round trips and a second, or a test that did not pass at once.
 The pause between two results may be half a second longer than the failover, for the worker to connect again.
+Last, all nodes restart at new addresses, and must accept a write within five seconds.
 Needs root, iproute2, and strace for slow disks.
 """
 
@@ -31,6 +32,7 @@ FAULTS = ("killed", "stopped", "cut off")
 READY_S = 60
 TEST_S = 0.1
 WORKER_S = 0.5
+MOVE_S = 5
 BUSY_TEST = f"timeout {TEST_S} sh -c 'while :; do :; done'; true"
 SLOTS = len(os.sched_getaffinity(0))
 
@@ -43,13 +45,10 @@ def until(what: str, holds: Callable[[], object]) -> None:
         time.sleep(0.02)
 
 
-def urls(*nodes: int) -> str:
-    return ",".join(f"https://{address(node)}:8080" for node in nodes)
-
-
 class Cluster:
     def __init__(self, muster: str, folder: Path, network: Network, fsync_ms: int) -> None:
         self.muster, self.folder, self.network, self.fsync_ms = muster, folder, network, fsync_ms
+        self.port = 8080
         setup = ["certs init --dir .", "token --tokens tokens.json create --role admin --name bench --out token"]
         setup += [f"certs issue n{node} --role node --host {address(node)} --dir ." for node in NODES]
         for line in setup:
@@ -57,16 +56,17 @@ class Cluster:
         self.nodes = [self.start(node) for node in NODES]
 
     def start(self, node: int) -> subprocess.Popen[bytes]:
-        peers = ",".join(f"{address(other)}:8080" for other in NODES)
-        line = f"coordinator --enable-redundancy --node-id n{node} --listen {address(node)}:8080 --peers {peers} --data-dir n{node}"
-        line += f" --tls-ca ca.pem --tls-cert n{node}.pem --tls-key n{node}.key --tokens tokens.json"
+        peers = ",".join(f"{address(other)}:{self.port}" for other in NODES)
+        line = f"coordinator --enable-redundancy --node-id n{node} --listen {address(node)}:{self.port} --peers {peers}"
+        line += f" --data-dir n{node} --tls-ca ca.pem --tls-cert n{node}.pem --tls-key n{node}.key --tokens tokens.json"
         slow = f"strace -Df --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit={self.fsync_ms}ms"
         words = [*self.network.on(node), *(slow.split() if self.fsync_ms else ()), self.muster, *line.split()]
         with open(self.folder / f"n{node}.log", "ab") as log:
             return subprocess.Popen(words, cwd=self.folder, stdout=log, stderr=log)
 
     def client(self, line: str, *nodes: int) -> subprocess.Popen[bytes]:
-        line += f" --cluster {urls(*nodes)} --tls-ca ca.pem --token-file token --output json"
+        urls = ",".join(f"https://{address(node)}:{self.port}" for node in nodes)
+        line += f" --cluster {urls} --tls-ca ca.pem --token-file token --output json"
         words = [*self.network.on(self.network.near), self.muster, *line.split()]
         with open(self.folder / "clients.log", "ab") as log:
             return subprocess.Popen(words, cwd=self.folder, stdout=subprocess.PIPE, stderr=log)
@@ -145,6 +145,16 @@ def fail_over(cluster: Cluster, fault: str) -> tuple[float, float]:
     return written - began, max(later - earlier for earlier, later in itertools.pairwise(times[before - 1 :]))
 
 
+def move(cluster: Cluster) -> float:
+    """Seconds from a restart of all nodes at new addresses until a command has written."""
+    cluster.close()
+    cluster.port += 1
+    began = time.monotonic()
+    cluster.nodes = [cluster.start(node) for node in NODES]
+    until("write", lambda: cluster.ask("tenants set bench --weight 2", *NODES))
+    return time.monotonic() - began
+
+
 def measure(cluster: Cluster, round_trip_ms: int, seconds: int, trials: int) -> bool:
     """Prints a row. True if it keeps the limits."""
     leader, term = cluster.leader()
@@ -153,15 +163,16 @@ def measure(cluster: Cluster, round_trip_ms: int, seconds: int, trials: int) -> 
         pass
     elections = cluster.leader()[1] - term
     if not trials:
-        print(f"| {round_trip_ms} ms | {cluster.fsync_ms} ms | {elections} |{' - |' * (len(FAULTS) + 2)}", flush=True)
+        print(f"| {round_trip_ms} ms | {cluster.fsync_ms} ms | {elections} |{' - |' * (len(FAULTS) + 3)}", flush=True)
         return elections == 0
     failovers = [[fail_over(cluster, fault) for _ in range(trials)] for fault in FAULTS]
     writes = [max(write for write, _ in each) for each in failovers]
     silence = max(silence for each in failovers for _, silence in each)
     limit = 1 + round_trip_ms / 100
-    cells = " | ".join(f"{figure:.2f} s" for figure in (*writes, limit, silence))
+    moved = move(cluster)
+    cells = " | ".join(f"{figure:.2f} s" for figure in (*writes, limit, silence, moved))
     print(f"| {round_trip_ms} ms | {cluster.fsync_ms} ms | {elections} | {cells} |", flush=True)
-    return elections == 0 and max(writes) <= limit and silence <= max(writes) + WORKER_S
+    return elections == 0 and max(writes) <= limit and silence <= max(writes) + WORKER_S and moved <= MOVE_S
 
 
 def main() -> None:
@@ -172,7 +183,7 @@ def main() -> None:
     parser.add_argument("--trials", type=int, default=3, help="failovers of each kind; the worst counts [%(default)s]")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep data and logs below this directory")
     args = parser.parse_args()
-    print(f"| round trip | added to fsyncs | elections | {' | '.join(FAULTS)} | limit | no results for |\n{'|---' * 8}|")
+    print(f"| round trip | added to fsyncs | elections | {' | '.join(FAULTS)} | limit | no results for | new addresses |\n{'|---' * 9}|")
     kept = []
     for row in args.rows:
         round_trip, _, fsync = row.partition("+")

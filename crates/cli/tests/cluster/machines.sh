@@ -30,4 +30,17 @@ on_machine() {
   nsenter -t "$pid" -n ip addr add "10.77.0.$i/24" dev eth0
   nsenter -t "$pid" -n ip link set eth0 up
   echo go > "go-$i"
+  machine_pids[i]=$pid
+}
+
+# Moves all machines to another network while their programs run. Their names stay.
+renumber() {
+  local moved
+  moved=$(sed 's/^10\.77\.0\./10.77.1./' hosts)
+  # The mount follows this file, so it must not be replaced.
+  echo "$moved" > hosts
+  ip addr add 10.77.1.254/24 dev br0
+  for i in 1 2 3; do
+    nsenter -t "${machine_pids[i]}" -n sh -c "ip addr flush dev eth0; ip addr add 10.77.1.$i/24 dev eth0"
+  done
 }

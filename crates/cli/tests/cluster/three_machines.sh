@@ -36,6 +36,15 @@ code=$?
 "$muster" nodes --cluster "$cluster"
 [ "$code" = 0 ] || { cat coordinator-*.log worker.log; exit "$code"; }
 
+renumber
+"$muster" run --cluster "$cluster" --cmds jobs.txt --run-id renumbered || { cat coordinator-*.log worker.log; exit 1; }
+tries=0
+until "$muster" monitor --cluster "$cluster" --once > monitor.txt; do
+  tries=$((tries + 1))
+  [ "$tries" -gt 400 ] && { cat monitor.txt coordinator-*.log; exit 1; }
+  sleep 0.05
+done
+
 "$muster" monitor \
   --nodes coordinator1.example.com:8080 coordinator2.example.com:8080 coordinator3.example.com:8080
 code=$?
