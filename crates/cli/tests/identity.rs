@@ -55,6 +55,10 @@ struct Cluster {
 
 impl Cluster {
     fn start(sandbox: &Sandbox) -> Self {
+        Self::start_with(sandbox, "")
+    }
+
+    fn start_with(sandbox: &Sandbox, options: &str) -> Self {
         let addresses = addresses();
         let start = |at: usize| {
             let name = format!("n{}", at + 1);
@@ -62,12 +66,12 @@ impl Cluster {
                 addresses.iter().enumerate().filter(|(n, _)| *n != at).map(|(_, a)| a.as_str()).collect();
             let line = format!(
                 "coordinator --enable-redundancy --node-id {name} --listen {} --peers {} --data-dir {name} --tokens tokens.json \
-                 {PATIENT} {}",
+                 {PATIENT} {} {options}",
                 addresses[at],
                 peers.join(","),
                 tls(&name)
             );
-            let mut command = sandbox.muster(line.split(' '));
+            let mut command = sandbox.muster(line.split_whitespace());
             command.env("MUSTER_LOG", "warn");
             sandbox.start_command(&name, command)
         };

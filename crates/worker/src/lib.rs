@@ -75,6 +75,8 @@ pub struct WorkerConfig {
     pub cache_bytes: u64,
     /// Channel for orders to restart; `None` if the process cannot restart itself.
     pub restarts: Option<RestartSender>,
+    /// Returns true if tasks may be able to read the files of a coordinator. Called for each connection.
+    pub shares_user: fn() -> bool,
 }
 
 /// Requests to a worker from the process that contains it.

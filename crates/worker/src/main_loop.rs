@@ -198,6 +198,8 @@ fn hello(config: &WorkerConfig) -> Result<RegisterWorker, WorkerError> {
         certified: false,
         // The agent's.
         recorded: Vec::new(),
+        // Checked for each hello.
+        shares_user: false,
     })
 }
 

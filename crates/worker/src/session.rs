@@ -158,7 +158,10 @@ impl<'a> Session<'a> {
     }
 
     /// Sends a message. Reports of earlier sessions are sent before the hello.
-    fn say(&self, uplink: &mut Uplink, message: worker_message::Kind) -> bool {
+    fn say(&self, uplink: &mut Uplink, mut message: worker_message::Kind) -> bool {
+        if let worker_message::Kind::Hello(hello) = &mut message {
+            hello.shares_user = (self.config.shares_user)();
+        }
         let is_hello = matches!(message, worker_message::Kind::Hello(_));
         let left = self.left.messages.iter().filter(|_| is_hello).cloned().map(worker_message::Kind::LeftOver);
         left.chain([message]).all(|message| uplink.send(message))

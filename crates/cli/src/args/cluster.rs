@@ -132,6 +132,9 @@ pub(crate) struct WorkerArgs {
     /// User for this worker and its tasks; start as root, which reads the credentials
     #[arg(long, value_name = "NAME", value_parser = setting::text)]
     pub(crate) user: Option<String>,
+    /// Work even if tasks can read the --secrets-key of a coordinator on this machine
+    #[arg(long, conflicts_with = "user")]
+    pub(crate) allow_shared_user: bool,
     /// Number of tasks to run at once [default: the amount of `cpu`, which is the number of processors]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(SLOTS_MAX)))]
     pub(crate) slots: Option<u32>,

@@ -60,10 +60,12 @@ async fn start(context: &Context, args: &WorkerArgs) -> CommandResult {
         return said.map(|()| OK).map_err(|error| Failure::cluster(error.to_string()));
     }
     let (place, _lock) = own_dir::open(context.global.data_dir.as_deref(), Kind::Worker, &name)?;
-    let config = WorkerConfig { bearer, ..config(args, &name, &place)? };
+    let mut config = WorkerConfig { bearer, ..config(args, &name, &place)? };
     // Without TLS, a coordinator has no keys, and only its own user submits tasks.
-    if tls.is_some() {
+    if tls.is_some() && !args.allow_shared_user {
         warn_of_shared_user();
+        // A check that fails proves nothing, and the warning has named its error.
+        config.shares_user = || !matches!(doctor::exposed_coordinator(), Ok(None));
     }
     work(config, &endpoints, tls.as_deref(), args.drain_timeout).await
 }
@@ -224,5 +226,6 @@ fn config(args: &WorkerArgs, name: &str, place: &ProjectDir) -> Result<WorkerCon
         runner_command: vec![program.into_os_string(), OsString::from(RUNNER)],
         cache_bytes: args.cache_bytes,
         restarts: None,
+        shares_user: || false,
     })
 }

@@ -209,6 +209,7 @@ impl Worker {
             messenger_command: Vec::new(),
             cache_bytes: 0,
             restarts: None,
+            shares_user: || false,
         };
         let (stop, stopped) = oneshot::channel();
         let (control, controlled) = mpsc::channel(CONTROL_MAX);

@@ -15,7 +15,10 @@ for block in block-*.sh; do
   fi
   # A cluster or a worker that was just started may need a moment.
   tries=0
-  until bash -e "$block" > "$block.log" 2>&1; do
+  # The worker has a machine of its own, so it sees no coordinator's process.
+  alone=()
+  grep -q '^muster worker' "$block" && alone=(unshare -pf --mount-proc)
+  until "${alone[@]}" bash -e "$block" > "$block.log" 2>&1; do
     tries=$((tries + 1))
     [ "$tries" -gt 20 ] && { cat "$block" "$block.log" coordinator-*.log; exit 1; }
     sleep 0.5

@@ -33,6 +33,21 @@ fn token_cannot_take_a_certified_name() {
 }
 
 #[test]
+fn secrets_key_needs_another_user() {
+    let sandbox = sandbox();
+    let cluster = Cluster::start_with(&sandbox, "--secrets-key certs/secrets-key");
+    sandbox.write("jobs.txt", "echo once >> ran\n");
+    let run = sandbox.start("run", &format!("run --cmds jobs.txt --shell --cluster {} {}", cluster.all(), tls("c1")));
+    until(|| cluster.ask(&sandbox, 0, "runs", &tls("c1")).stdout.contains("running"), || run.stderr());
+    let line = format!("worker --cluster {} --data-dir w1 {}", cluster.all(), tls("w1"));
+    sandbox.run(&line).exits(6).says("can read the keys").says("--allow-shared-user");
+    assert!(!sandbox.path("ran").exists());
+    let _worker = sandbox.start("w1", &format!("{line} --allow-shared-user"));
+    run.wait().exits(0);
+    assert_eq!(sandbox.lines("ran"), ["once"]);
+}
+
+#[test]
 fn task_of_another_user_reads_no_keys() {
     let sandbox = sandbox();
     sandbox.run("worker --user root").exits(2).says("this user is root");
@@ -41,7 +56,7 @@ fn task_of_another_user_reads_no_keys() {
         sandbox.run("worker --user nobody").exits(2).says("start the worker as root");
         return;
     }
-    let cluster = Cluster::start(&sandbox);
+    let cluster = Cluster::start_with(&sandbox, "--secrets-key certs/secrets-key");
     fs::create_dir(sandbox.path("open")).expect("writable");
     for (dir, mode) in [(".", 0o755), ("open", 0o777)] {
         fs::set_permissions(sandbox.path(dir), PermissionsExt::from_mode(mode)).expect("our own directory");
@@ -55,12 +70,20 @@ fn task_of_another_user_reads_no_keys() {
     let worker = sandbox.start_command("w1", command);
     until_joined(&sandbox, &cluster, &worker);
     let memory = format!("/proc/{}/environ", worker.pid());
-    let closed =
-        ["certs/n1.key", "certs/ca.key", "certs/w1.key", "tokens.json", "boss.token", "n1/.gitignore", &memory];
+    let closed = [
+        "certs/n1.key",
+        "certs/ca.key",
+        "certs/secrets-key",
+        "certs/w1.key",
+        "tokens.json",
+        "boss.token",
+        "n1/.gitignore",
+        &memory,
+    ];
     let mut jobs = closed.map(|file| format!("cat {file} 2>&1 | grep 'Permission denied'\n")).concat();
     jobs.push_str("test \"$(id)\" = \"$(id nobody)\"\n");
     sandbox.write("jobs.txt", jobs);
-    cluster.ask(&sandbox, 0, "run --cmds jobs.txt --shell", &tls("c1")).exits(0).says("8 passed");
+    cluster.ask(&sandbox, 0, "run --cmds jobs.txt --shell", &tls("c1")).exits(0).says("9 passed");
     worker.signal(Signal::TERM);
     worker.wait().exits(0).does_not_say("can read the keys");
 }

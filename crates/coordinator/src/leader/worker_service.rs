@@ -114,7 +114,14 @@ impl Reader {
             return outbox.fail(status);
         }
         let hello = match first {
-            First::Hello(hello) => hello,
+            // Released setups have no secrets key, and must keep working.
+            First::Hello(hello) if hello.shares_user && self.shared.config.secrets_key.is_some() => {
+                return outbox.fail(Status::permission_denied(
+                    "its tasks could read the secrets key of a coordinator on its machine: start the worker as another \
+                     user, or as root with --user NAME; if you trust all tasks, add --allow-shared-user",
+                ));
+            }
+            First::Hello(hello) => RegisterWorker { shares_user: false, ..hello },
             First::Farewell(farewell) => {
                 // The main loop closes this stream after its answer, even if the sender has closed its half.
                 self.bring(WorkerEvent::Farewell { left, farewell, outbox }).await;

@@ -67,6 +67,7 @@ impl Worker {
             // The leader sets this value.
             lease_ttl_ms: 0,
             recorded: Vec::new(),
+            shares_user: false,
         }
     }
 

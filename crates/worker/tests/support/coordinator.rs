@@ -150,6 +150,7 @@ impl Coordinator {
             messenger_command: Vec::new(),
             cache_bytes: 0,
             restarts: None,
+            shares_user: || false,
         };
         let (shutdown, stopped) = oneshot::channel::<()>();
         let stopped = async move {
