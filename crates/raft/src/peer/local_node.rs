@@ -19,6 +19,7 @@ use crate::disk::Disk;
 use crate::identity::Identity;
 use crate::limits::ANSWER_PATIENCE;
 use crate::pace::{self, Delays, Pace};
+use crate::runtime::Moment;
 use crate::state_machine::Raft;
 
 /// This node, with everything that its connections need.
@@ -31,7 +32,8 @@ pub(crate) struct LocalNode {
     pub(crate) nodes_expected: u32,
     pub(crate) dial: Arc<dyn Dial>,
     pub(crate) vote_guard: VoteGuard,
-    raft: OnceLock<Raft>,
+    /// The consensus core, and when it had started.
+    raft: OnceLock<(Raft, Moment)>,
     /// Time of the last message from a leader.
     heard: Mutex<Option<Instant>>,
     /// Term of the leader that last handed leadership over to this node.
@@ -98,11 +100,11 @@ impl LocalNode {
     /// Sets the consensus core, once it runs.
     pub(crate) fn set_raft(&self, raft: &Raft) {
         // The code that started the core sets it only once.
-        let _ = self.raft.set(raft.clone());
+        let _ = self.raft.set((raft.clone(), <Moment as openraft::Instant>::now()));
     }
 
     pub(crate) fn raft(&self) -> Option<&Raft> {
-        self.raft.get()
+        self.raft.get().map(|(raft, _)| raft)
     }
 
     /// Records that a leader sent a message.
@@ -140,6 +142,15 @@ impl LocalNode {
         self.identity().incarnation < other && self.stood_lately(*self.stood.lock()) == Some(true)
     }
 
+    /// Returns true if this node has voted within the longest election timeout. That election may still succeed: it
+    /// waits for two fsyncs in a row, which can take longer than the shortest timeout.
+    pub(super) async fn has_just_voted(&self, raft: &Raft) -> bool {
+        // If the core has stopped, its own answer gives the reason.
+        let voted = raft.with_raft_state(|state| state.vote_last_modified()).await.unwrap_or(None);
+        let since_start = voted.filter(|at| self.raft.get().is_some_and(|(_, started)| at > started));
+        since_start.is_some_and(|at| <Moment as openraft::Instant>::now() < at + self.election)
+    }
+
     /// Records how long something took that timeouts wait for.
     pub(crate) fn waited(&self, took: Duration) {
         let leads = self.raft().is_some_and(Raft::is_leader);
@@ -152,8 +163,8 @@ impl LocalNode {
             delays.note(took, std::time::Instant::now());
             delays.longest()
         };
-        // Heartbeats do not wait for the disk, but the votes of the next election will.
-        let longest = longest.max(crate::fsync_times::shortest_recent());
+        // Heartbeats do not wait for the disk, but the next election will, twice. Other waits count 2.5 times.
+        let longest = longest.max(crate::fsync_times::shortest_recent() * 4 / 5);
         // However long the election timeout is, a heartbeat must be answered before it is given up.
         let fitting = Pace::fitting(longest, self.election.min(2 * ANSWER_PATIENCE * self.heartbeat));
         // The leader sets the pace for all nodes. A node without a leader may only make its own timeouts longer.

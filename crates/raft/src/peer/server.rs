@@ -63,7 +63,7 @@ pub(crate) async fn serve(me: Arc<LocalNode>, shared: Arc<Shared>, caller: Diall
 async fn questions(raft: &Raft, me: &LocalNode, mut reader: Reader, mut writer: Writer) -> io::Result<()> {
     while let Some(frame) = frames::next(&mut reader, PEER_FRAME_BYTES_MAX).await? {
         match frame.kind {
-            VoteAsked::KIND => answer(&mut writer, vote(raft, me, frame).await?).await?,
+            VoteAsked::KIND => answer(&mut writer, vote(raft, me, frame.message()?).await?).await?,
             Transfer::KIND => answer(&mut writer, handed_over(raft, me, frame).await?).await?,
             ReadIndexAsked::KIND => answer(&mut writer, read_index(raft).await).await?,
             other => return Err(frames::invalid(format!("a request of the unknown kind {other}"))),
@@ -79,13 +79,13 @@ async fn answer<A: Framed>(writer: &mut Writer, answer: Result<A, String>) -> io
     }
 }
 
-async fn vote(raft: &Raft, me: &LocalNode, frame: Frame) -> io::Result<Result<VoteAnswer, String>> {
-    let asked: VoteAsked = frame.message()?;
+pub(crate) async fn vote(raft: &Raft, me: &LocalNode, asked: VoteAsked) -> io::Result<Result<VoteAnswer, String>> {
     if !me.vote_guard.may_vote_for(log_id(asked.last.as_ref())) {
         return Ok(Err("this node truncated its log and has not caught up: it does not vote".into()));
     }
     let last = vote_guard::last_of(raft);
-    if asked.pre && me.goes_first(asked.vote.node) && last >= log_id(asked.last.as_ref()) {
+    let goes_first = || me.goes_first(asked.vote.node) && last >= log_id(asked.last.as_ref());
+    if asked.pre && (goes_first() || me.has_just_voted(raft).await) {
         let vote = VoteRecord::from(&raft.metrics().borrow_watched().vote);
         return Ok(Ok(VoteAnswer { vote, last: position_record(last.as_ref()), granted: false }));
     }

@@ -2,6 +2,7 @@
 
 mod damage;
 mod durability;
+mod elections;
 mod failing;
 mod formats;
 mod offline;
