@@ -92,6 +92,10 @@ pub const FORMATION_POLL_MS: u64 = 100;
 pub const FORMATION_SAY_MS: u64 = 30_000;
 /// Time without a leader after which a member checks whether it was given the addresses of another cluster.
 pub const LEADERLESS_MS: u64 = 3_000;
+/// Time after its start in which a member looks for the other members at new addresses more often...
+pub const MOVES_EXPECTED_MS: u64 = 10_000;
+/// ...with this pause.
+pub const MOVES_POLL_MS: u64 = 250;
 /// Largest number of nodes in a cluster.
 pub const NODES_MAX: usize = 9;
 

@@ -22,7 +22,7 @@ use super::messages::{Purpose, Welcome, cluster_of};
 use super::{handshake, moves};
 use crate::blocking::blocking;
 use crate::identity::Identity;
-use crate::limits::{FORMATION_POLL_MS, FORMATION_SAY_MS, LEADERLESS_MS};
+use crate::limits::{FORMATION_POLL_MS, FORMATION_SAY_MS, LEADERLESS_MS, MOVES_EXPECTED_MS, MOVES_POLL_MS};
 use crate::membership::{MembershipRecord, NodeRecord};
 use crate::state_machine::Raft;
 use crate::type_config::RaftNode;
@@ -66,8 +66,10 @@ pub(crate) async fn find(
     let mut since_said = Duration::ZERO;
     let began = Instant::now();
     loop {
+        // Members get new addresses by a restart, so they look for each other more often after one.
+        let is_new = began.elapsed() < Duration::from_millis(MOVES_EXPECTED_MS);
         let (step, pause_ms) = match has_begun(&raft).await {
-            true => (member(&me, &raft, &address, &peers, began).await, LEADERLESS_MS),
+            true => (member(&me, &raft, &address, &peers).await, if is_new { MOVES_POLL_MS } else { LEADERLESS_MS }),
             false => (step(&me, &raft, &address, &peers).await, FORMATION_POLL_MS),
         };
         if let Formation::Waiting(why) = &step
@@ -132,13 +134,12 @@ fn was_removed(own: &Identity, known: (u64, u64), answers: &[Answer]) -> bool {
     !newest.voters.is_empty() && newest.voters.iter().all(|voters| agree(&voters.ids))
 }
 
-/// Returns the formation state of a node that has a log. `began`: time before which the node cannot have heard from a
-/// leader.
-async fn member(me: &Arc<LocalNode>, raft: &Raft, address: &str, peers: &[PeerAddress], began: Instant) -> Formation {
+/// Returns the formation state of a node that has a log.
+async fn member(me: &Arc<LocalNode>, raft: &Raft, address: &str, peers: &[PeerAddress]) -> Formation {
     moves::warm(me, raft);
-    let silence = me.silence().unwrap_or_else(|| began.elapsed());
+    let has_leader = me.silence().is_some_and(|silence| silence < Duration::from_millis(LEADERLESS_MS));
     let leads = raft.is_leader();
-    if (leads && !moves::are_due(me, raft, address)) || (!leads && silence < Duration::from_millis(LEADERLESS_MS)) {
+    if (leads && !moves::are_due(me, raft, address)) || (!leads && has_leader) {
         return Formation::Member;
     }
     let own = me.identity();
