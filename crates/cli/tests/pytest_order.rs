@@ -5,28 +5,31 @@ mod support;
 use support::suite::Suite;
 use support::until;
 
+/// State that muster does not see before the tests run.
+const SHOP: (&str, &str) = ("shop.py", "GOODS = []\ndef shelf(): return GOODS\n");
+
 /// The second half of the file fails without the first half. The first half runs again once for all these tests, not
 /// for each.
 #[test]
 fn ordered_tests_pass_on_two_slots() {
     let text = "\
 import pytest
-SHOP = []
+from shop import shelf
 
 def note(name):
     with open('ran', 'a') as file: file.write(name + '\\n')
 
 def test_open():
     note('open')
-    SHOP.append('bread')
+    shelf().append('bread')
 
 @pytest.mark.parametrize('number', range(300))
 def test_look(number): pass
 
 @pytest.mark.parametrize('number', range(6))
-def test_buy(number): assert SHOP == ['bread']
+def test_buy(number): assert shelf() == ['bread']
 ";
-    let Some(suite) = Suite::new(&[("test_shop.py", text)]) else { return };
+    let Some(suite) = Suite::new(&[SHOP, ("test_shop.py", text)]) else { return };
     suite.muster(&["--slots", "2"]).exits(0).says("307 selected = 307 passed");
     let ran = suite.sandbox.lines("ran").len();
     assert!((1..=3).contains(&ran), "test_open ran {ran} times: once, and once for each slot that tries again");
@@ -36,19 +39,19 @@ def test_buy(number): assert SHOP == ['bread']
 fn needed_order_is_named_and_remembered() {
     let text = "\
 import os, time, pytest
-SHOP = []
+from shop import shelf
 
 def test_open():
     # Until the other slot has tried many tests without this one.
     while not os.path.exists('tried') or os.path.getsize('tried') < 30: time.sleep(0.01)
-    SHOP.append('bread')
+    shelf().append('bread')
 
 @pytest.mark.parametrize('number', range(80))
 def test_buy(number):
     with open('tried', 'a') as file: file.write('\\n')
-    assert SHOP == ['bread']
+    assert shelf() == ['bread']
 ";
-    let Some(suite) = Suite::new(&[("test_shop.py", text)]) else { return };
+    let Some(suite) = Suite::new(&[SHOP, ("test_shop.py", text)]) else { return };
     let first = suite.muster(&["--slots", "2"]).exits(0);
     first.says("81 selected = 81 passed").says("passed in pytest's: test_shop.py::test_buy[");
     let tried = suite.sandbox.read("tried").len();

@@ -1,5 +1,6 @@
 """The variables of the protocol, and who reads a worker's variables while there is no worker yet."""
 
+import atexit
 import functools
 import os
 import sys
@@ -112,12 +113,21 @@ class Watch:
         self.option = self.option_class = None
         self.encode = os.environ.encodekey
         self.opened = None
+        # What is to be called when Python exits.
+        self.exits = []
+        self.register = atexit.register
         self.originals = [(module, name, getattr(module, name)) for module, name in OWN_NAMES]
 
     def start(self):
         for module, name, original in self.originals:
             setattr(module, name, self.spy_on(original))
         encode = self.encode
+
+        def register(function, /, *arguments, **options):
+            self.exits.append(function)
+            return self.register(function, *arguments, **options)
+
+        atexit.register = register
 
         def spy(key):
             if key in OF_A_WORKER:
@@ -182,6 +192,7 @@ class Watch:
         if self.option is not None:
             self.option.__class__ = self.option_class
         os.environ.encodekey = self.encode
+        atexit.register = self.register
         for module, name, original in self.originals:
             setattr(module, name, original)
         if self.config_class is not None:

@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import dis
 import os
-from collections import deque
 from collections.abc import Iterable, Iterator
 from types import CodeType, FunctionType, ModuleType
 
 import pytest
 
-from muster_pytest import environment
+from muster_pytest import environment, state
+from muster_pytest.state import CONTAINERS
 
 ENDS = ("pytest_sessionfinish", "pytest_terminal_summary", "pytest_unconfigure")
+AT_EXIT = "<atexit>"
 # The template calls these with all that happened in the runners.
 REPLAYED = (
     "pytest_runtest_logreport",
@@ -27,7 +28,6 @@ REPLAYED = (
 )
 # Hooks of these names run before any test.
 BEFORE = ("pytest_addoption", "pytest_addhooks", "pytest_config", "pytest_sessionstart", "pytest_collect", "pytest_itemcollected")
-CONTAINERS = (list, dict, set, deque)
 CHANGES = frozenset(("append", "appendleft", "add", "extend", "insert", "pop", "remove", "setdefault", "update"))
 # What a process knows of workers it does not expect from the others.
 AWARE = frozenset(("workerinput", "workeroutput", "PYTEST_XDIST_WORKER", "is_xdist_worker", "is_xdist_controller"))
@@ -42,6 +42,13 @@ def reason(session: pytest.Session) -> str:
             name = Functions(plugin, end.__globals__).gathered(session)
             if name:
                 return f"{own[0]} in {os.path.basename(end.__code__.co_filename)} uses {name}, which is filled while tests run"
+    muster = session.config.pluginmanager.get_plugin("muster")
+    for end in map(unwrap, filter(is_own, muster.watch.exits if muster is not None else ())):
+        if end is not None and (file := os.path.basename(end.__code__.co_filename)) == "conftest.py":
+            functions = Functions(None, end.__globals__)
+            functions.functions[AT_EXIT] = end.__code__
+            if name := functions.gathered(session):
+                return f"an exit handler in {file} uses {name}, which is filled while tests run"
     return ""
 
 
@@ -119,18 +126,32 @@ class Functions:
 
     def gathered(self, session: pytest.Session) -> str:
         """The name of what tests fill and an end uses."""
-        at_end = self.reached(ENDS)
+        at_end = self.reached((*ENDS, AT_EXIT))
         known = self.reached(name for name in self.functions if name in REPLAYED or name.startswith(BEFORE))
         during = self.reached(self.functions.keys() - at_end - known)
         changed = {name for function in during for name in changed_in(self.functions[function])}
         noted = {name for function in known for name in names_in(self.functions[function])}
-        for name in sorted({name for function in at_end for name in names_in(self.functions[function])}):
+        mentioned = {name for function in at_end for name in names_in(self.functions[function])}
+        for name in sorted(mentioned):
             value = self.value(name, session)
             if name in changed and isinstance(value, (int, str, *CONTAINERS)):
                 return name
-            if name in self.space and isinstance(value, CONTAINERS) and not value and name not in noted:
+            if name in self.space and name not in noted and state.is_blank(value):
                 # Nothing here fills it: tests do.
                 return name
+            if name not in noted and name not in self.functions and (inner := blank_behind(value, mentioned)):
+                return inner
+        return self.kept_with_tests(during, mentioned)
+
+    def kept_with_tests(self, during: set[str], mentioned: set[str]) -> str:
+        """The attribute that hooks give to each test, and that an end reads from the session's tests."""
+        for code in (self.functions[function] for function in sorted(during) if "items" in mentioned):
+            given = [step.argval for step in dis.get_instructions(code) if step.opname == "STORE_ATTR"]
+            given += [text for text in code.co_consts if isinstance(text, str) and text.isidentifier() and "setattr" in code.co_names]
+            given += [name for name in ("stash", "user_properties") if name in code.co_names]
+            for name in sorted(mentioned):
+                if name.startswith(tuple(given)):
+                    return f"item.{name}"
         return ""
 
     def value(self, name: str, session: pytest.Session) -> object:
@@ -143,7 +164,20 @@ class Functions:
         for owner in (self.plugin, session.config, session):
             if not isinstance(owner, ModuleType) and name in getattr(owner, "__dict__", {}) and not of_pytest(owner, name):
                 return vars(owner)[name]
-        return None
+        return None if isinstance(self.plugin, ModuleType) else vars(type(self.plugin)).get(name)
+
+
+def blank_behind(value: object, mentioned: set[str]) -> str:
+    """The name of a blank object that an end reaches through another module of the suite, or through a function of one."""
+    if type(value) is FunctionType and is_own(value):
+        spaces = [(value.__globals__, set(value.__code__.co_names))]
+    elif state.is_own_module(value):
+        functions = (vars(value).get(name) for name in mentioned)
+        called = [function for function in functions if type(function) is FunctionType and is_own(function)]
+        spaces = [(vars(value), mentioned), *((function.__globals__, set(function.__code__.co_names)) for function in called)]
+    else:
+        return ""
+    return next((name for space, names in spaces for name in sorted(names) if state.is_blank(space.get(name))), "")
 
 
 def of_pytest(owner: object, name: str) -> bool:

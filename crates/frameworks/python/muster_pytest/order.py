@@ -7,6 +7,8 @@ import re
 import pytest
 from _pytest.doctest import DoctestItem
 
+from muster_pytest.coupled import Coupled
+
 # Of pytest-order, pytest-ordering, pytest-dependency, pytest-depends, and of the recipe for "incremental" in pytest's docs.
 MARKS = frozenset(("order", "run", "dependency", "depends", "incremental"))
 # Marks of pytest-ordering that are numbers themselves.
@@ -27,6 +29,9 @@ def groups(items: list[pytest.Item], whole_files: set[str], behind_all: set[str]
     for item in items:
         found.look_at(item)
     found.join()
+    # Who marks groups has thought about several processes, and such a mark must not be replaced.
+    coupled = Coupled({item: file for item in items if (file := file_of(item)) not in found.marked})
+    found.files = {file: file for file in coupled.alone} | found.files | dict.fromkeys(coupled.joined, SESSION)
     if not (found.files or found.classes):
         return {}
     groups = {item: found.files.get(file_of(item)) or found.classes.get(item, "") for item in items}
@@ -42,6 +47,7 @@ class Found:
         # Marks of modules and classes: looked up once for all of their tests.
         self.inherited: dict[pytest.Item | pytest.Collector | None, list[pytest.Mark]] = {None: []}
         self.all_files: set[str] = set()
+        self.marked: set[str] = set()
         self.named: set[str] = set()
         self.dependent: set[str] = set()
         self.depends_across = False
@@ -60,6 +66,8 @@ class Found:
         for mark in (*item.own_markers, *self.marks_of(item.parent)):
             if mark.name == "incremental":
                 self.classes[item] = class_of(item)
+            elif mark.name == "xdist_group":
+                self.marked.add(file)
             elif orders(mark, item.config):
                 self.note(mark, file, item.config)
 

@@ -1,4 +1,4 @@
-"""Fixtures that gather what tests give them, and write it down when the last test is over.
+"""Fixtures that gather what tests give them, and write it down or check it when the last test is over.
 
 With one such fixture in each process, each would write a part, and the last one over the others.
 """
@@ -10,7 +10,7 @@ import inspect
 import textwrap
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import gathering
+from muster_pytest import gathering, state
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -23,6 +23,8 @@ WRITING = frozenset(
     ("dump", "dumps", "open", "print", "save", "to_csv", "write", "write_bytes", "write_line", "write_text", "writelines")
     + ("writerow", "writerows")
 )
+# pytest rewrites `assert` to code that names `AssertionError`.
+USING = WRITING | {"AssertionError", "fail"}
 
 
 def fixtures(items: list[pytest.Item]) -> Iterator[tuple[pytest.Item, pytest.FixtureDef[Any]]]:
@@ -44,27 +46,28 @@ def reason(items: list[pytest.Item]) -> str:
     """The fixture of the session that does so, in one line; empty if there is none."""
     for _, definition in fixtures(items):
         if definition.scope in ("session", "package") and gathering.is_own(definition.func):
-            name = written_after(gathering.unwrap(definition.func))
+            name = used_after(gathering.unwrap(definition.func))
             if name:
-                return f"the fixture {definition.argname} writes {name} when the last test is over"
+                return f"the fixture {definition.argname} uses {name} when the last test is over"
     return ""
 
 
-def written_after(function: object) -> str:
-    """The local container that is empty at first, and written down behind the `yield`."""
-    if not inspect.isgeneratorfunction(function):
+def used_after(function: object) -> str:
+    """The container that is empty at first, and is written down or checked behind the `yield`."""
+    if not inspect.isgeneratorfunction(function) or USING.isdisjoint(function.__code__.co_names):
         return ""
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(function)))
     except (OSError, SyntaxError):
         return ""
     nodes = list(ast.walk(tree))
-    pauses = [node.lineno for node in nodes if isinstance(node, (ast.Yield, ast.YieldFrom))]
-    after = [node for node in nodes if getattr(node, "lineno", 0) > min(pauses)]
-    if WRITING.isdisjoint(called(node) for node in after):
+    pauses = [(node.lineno, node.col_offset) for node in nodes if isinstance(node, (ast.Yield, ast.YieldFrom))]
+    after = [node for node in nodes if (getattr(node, "lineno", 0), getattr(node, "col_offset", 0)) > min(pauses)]
+    if USING.isdisjoint(called(node) for node in after) and not any(isinstance(node, ast.Assert) for node in after):
         return ""
     used = {node.id for node in after if isinstance(node, ast.Name)}
-    return next((name for name in map(made_empty, nodes) if name and name in used), "")
+    empty = (*map(made_empty, nodes), *state.empty_names(function.__globals__))
+    return next((name for name in empty if name in used), "")
 
 
 def called(node: ast.AST) -> str:

@@ -96,3 +96,30 @@ def test_files_of_a_collector_of_the_suite_are_groups(suite, keeper):
     )
     keeper.load()
     assert sorted(marks(keeper).values()) == ["", "steps.txt", "steps.txt"]
+
+
+@pytest.mark.parametrize(
+    ("coupled", "text"),
+    [
+        (True, "IDS = {}\ndef test_0(): IDS['a'] = 1\ndef test_1(): IDS or pytest.skip()"),
+        (True, "last = None\ndef test_0():\n    global last\n    last = 1"),
+        (True, "@pytest.mark.parametrize('n', 'ab')\ndef test_0(n): open('out.txt', 'w').close()"),
+        (True, "import sqlite3\nDB = 'a.db'\n@pytest.fixture\ndef db(): sqlite3.connect(DB)\ndef test_0(db): ...\ndef test_1(db): ..."),
+        (True, "@pytest.fixture(scope='module')\ndef seen():\n    found = []\n    yield found\n    assert found\ndef test_0(seen): ..."),
+        (False, "NAMES = ['a']\nUNUSED = []\ndef test_0(): assert NAMES"),
+        (False, "def test_0(): open('a.txt', 'w').close()\ndef test_1(): open('b.txt', 'w').close()"),
+        (False, "@pytest.mark.parametrize('n', 'ab')\ndef test_0(n): open('in.txt').close()"),
+        (False, "@pytest.mark.parametrize('n', 'ab')\ndef test_0(n, tmp_path): (tmp_path / 'out.txt').write_text(n)"),
+    ],
+)
+def test_tests_that_share_a_variable_or_a_file_are_one_group(suite, keeper, coupled, text):
+    suite(test_a=f"import pytest\n{text}\n")
+    keeper.load()
+    assert set(marks(keeper).values()) == {"test_a.py" if coupled else ""}
+
+
+def test_files_that_write_the_same_file_are_one_group_unless_marked(suite, keeper):
+    writes = "def test_0(): open('out.txt', 'w').close()\n"
+    suite(test_a=writes, test_b="def test_0(): pass\n", test_c=writes, test_d=f"import pytest\n@pytest.mark.xdist_group('d')\n{writes}")
+    keeper.load()
+    assert list(marks(keeper).values()) == ["order", "", "order", "d"]

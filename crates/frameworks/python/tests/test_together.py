@@ -16,6 +16,7 @@ class Muster:
     context = environment.Context({{}})
     watch = environment.Watch()
     watch.look_at_descriptors()
+    watch.start()
 class Ask:
     def pytest_runtestloop(self, session):
         print("because:", together.reason(session))
@@ -107,10 +108,45 @@ def test_an_option_that_writes_expected_results(reason):
         """,
         # Filled by tests that import it.
         "RESULTS = []\ndef pytest_unconfigure(): print(RESULTS)\n",
+        "import collections\nCALLS = collections.Counter(open=0)\ndef pytest_unconfigure(): print(CALLS)\n",
+        # In an object of the suite.
+        """
+        class Leaks:
+            def __init__(self): self.found = []
+        leaks = Leaks()
+        def pytest_sessionfinish(session): session.exitstatus = len(leaks.found)
+        """,
+        # In another module.
+        "import routes\ndef pytest_sessionfinish(): print(routes.VISITED)\n",
+        "import routes\ndef pytest_sessionfinish(): routes.show()\n",
+        "from routes import show\ndef pytest_sessionfinish(): show()\n",
+        # With a first value from the class.
+        """
+        class Count:
+            calls = 0
+            def pytest_runtest_call(self): self.calls += 1
+            def pytest_sessionfinish(self): print(self.calls)
+        def pytest_configure(config): config.pluginmanager.register(Count())
+        """,
+        # With each test.
+        """
+        def pytest_runtest_makereport(item, call): setattr(item, "rep_" + call.when, call)
+        def pytest_sessionfinish(session): print([item.rep_call for item in session.items])
+        """,
+        # Checked by a fixture.
+        """
+        import pytest
+        @pytest.fixture(scope="session", autouse=True)
+        def visited():
+            found = set()
+            yield found
+            assert len(found) == 12
+        """,
+        "import atexit\nSEEN = []\natexit.register(lambda: print(SEEN))\n",
     ],
 )
 def test_what_hooks_gather_and_use_at_the_end(reason, text):
-    found = reason(conftest=text, test_a=TEST)
+    found = reason(conftest=text, test_a=TEST, routes="VISITED = set()\ndef show(): print(VISITED)\n")
     assert "while tests run" in found or "when the last test is over" in found
 
 
@@ -151,6 +187,8 @@ def test_what_hooks_gather_and_use_at_the_end(reason, text):
             for server in started:
                 server.stop()
         """,
+        # Settings are not filled by tests.
+        "import routes\nPATHS = ['a']\ndef pytest_unconfigure(): print(PATHS, routes.BASE)\n",
         # Knows of workers.
         """
         RESULTS = []
@@ -162,7 +200,7 @@ def test_what_hooks_gather_and_use_at_the_end(reason, text):
     ],
 )
 def test_what_works_in_several_processes_is_not_named(reason, text):
-    assert reason(conftest=text, test_a=TEST) == ""
+    assert reason(conftest=text, test_a=TEST, routes="BASE = '/'\nVISITED = set()\n") == ""
 
 
 def test_a_test_that_is_marked_to_run_after_all_others(reason):

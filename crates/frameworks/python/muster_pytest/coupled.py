@@ -1,0 +1,92 @@
+"""Finds test files whose tests affect each other, through a variable or through a file with a fixed name.
+
+A failure would be checked in order anyway. But such tests may also pass or be skipped by mistake, or damage each other's files.
+"""
+
+from __future__ import annotations
+
+import dis
+import re
+from collections import Counter, defaultdict
+from pathlib import PosixPath
+from types import FunctionType
+from typing import Any
+
+import pytest
+
+from muster_pytest import gathering, records, state
+
+STORE_GLOBAL = dis.opmap["STORE_GLOBAL"]
+# Calls that create or delete a file. `open` also needs a mode.
+WRITING = frozenset(("write_text", "write_bytes", "unlink", "rmtree", "sqlite3"))
+OPENING = WRITING | {"open"}
+MODES = frozenset(("w", "wb", "w+", "wt"))
+# Code that mentions one of these probably has a directory of its own.
+PRIVATE = re.compile(r"tmp|temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|patch", re.IGNORECASE)
+FILE_NAME = re.compile(r"[\w./-]*\w\.[a-z]\w{0,6}")
+
+
+class Coupled:
+    """`alone` has the files that stay in one process each, `joined` those that share one."""
+
+    def __init__(self, files: dict[pytest.Item, str]) -> None:
+        self.alone: set[str] = set()
+        self.joined: set[str] = set()
+        self.empty: dict[int, set[str]] = {}
+        self.written: dict[FunctionType, set[str]] = {}
+        self.fixtures: dict[int, tuple[bool, set[str]]] = {}
+        writers: dict[str, Counter[str]] = defaultdict(Counter)
+        known: dict[int, set[str]] = {}
+        for item, file in files.items():
+            # All parameters of a function share this object.
+            info = getattr(item, "_fixtureinfo", None)
+            if info is not None and isinstance(item, pytest.Function):
+                if id(info) not in known:
+                    known[id(info)] = self.look_at(item, info, file)
+                for name in known[id(info)]:
+                    writers[name][file] += 1
+        for tests in writers.values():
+            if sum(tests.values()) > 1:
+                (self.alone if len(tests) == 1 else self.joined).update(tests)
+
+    def look_at(self, item: pytest.Function, info: Any, file: str) -> set[str]:
+        """Notes whether the test shares a variable. Returns the fixed files that it or its fixtures write."""
+        # `item.obj` would create an instance of the test's class.
+        function = gathering.unwrap(getattr(getattr(item.parent, "obj", None), item.originalname, None))
+        names: set[str] = set()
+        if function is not None:
+            if self.uses_variable(function):
+                self.alone.add(file)
+            names = self.written_by(function)
+        for definitions in info.name2fixturedefs.values():
+            checks, written = self.of_fixture(definitions[-1])
+            if checks:
+                self.alone.add(file)
+            names = names | written
+        return set() if names and any(map(PRIVATE.search, info.argnames)) else names
+
+    def of_fixture(self, definition: pytest.FixtureDef[object]) -> tuple[bool, set[str]]:
+        """Whether the fixture gathers something for the end of its module, and the fixed files that it writes."""
+        if id(definition) not in self.fixtures:
+            function = gathering.unwrap(definition.func) if gathering.is_own(definition.func) else None
+            gathers = function is not None and definition.scope == "module" and bool(records.used_after(function))
+            self.fixtures[id(definition)] = gathers, self.written_by(function) if function is not None else set()
+        return self.fixtures[id(definition)]
+
+    def uses_variable(self, function: FunctionType) -> bool:
+        space, code = function.__globals__, function.__code__
+        if id(space) not in self.empty:
+            self.empty[id(space)] = state.empty_names(space)
+        return STORE_GLOBAL in code.co_code[::2] or not self.empty[id(space)].isdisjoint(code.co_names)
+
+    def written_by(self, function: FunctionType) -> set[str]:
+        code = function.__code__
+        if OPENING.isdisjoint(code.co_names):
+            return set()
+        if function not in self.written:
+            values = (*code.co_consts, *(function.__globals__.get(name) for name in code.co_names))
+            texts = {str(value) for value in values if type(value) in (str, PosixPath)}
+            writes = not (WRITING.isdisjoint(code.co_names) and MODES.isdisjoint(texts))
+            is_private = any(map(PRIVATE.search, (*code.co_names, *code.co_varnames)))
+            self.written[function] = set(filter(FILE_NAME.fullmatch, texts)) if writes and not is_private else set()
+        return self.written[function]
