@@ -176,6 +176,12 @@ fn parallel_suspects_rerun_alone() {
 }
 
 #[test]
+fn crash_that_needs_company_fails() {
+    let Some(module) = Module::new("together") else { return };
+    module.check(&[]);
+}
+
+#[test]
 fn hanging_test_stops_and_others_pass() {
     let Some(module) = Module::new("hangs") else { return };
     module.check(&[]);

@@ -295,19 +295,27 @@ def test_exits(): sys.exit(0)
 def test_2(): pass
 def test_interrupts(): raise KeyboardInterrupt
 def test_3(): pass
-def test_ends_all(): pytest.exit('no more')
-def test_4(): pass
 class Odd(BaseException): pass
 def test_odd(): raise Odd('not an Exception')
 def test_5(): pass
 ";
     let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
     let done = suite.muster(&["--slots", "1"]).exits(1);
-    done.says("9 selected = 5 passed + 4 failed")
-        .says("SystemExit")
-        .says("KeyboardInterrupt")
-        .says("no more")
-        .says("Odd");
+    done.says("7 selected = 4 passed + 3 failed").says("SystemExit").says("KeyboardInterrupt").says("Odd");
+}
+
+#[test]
+fn pytest_exit_ends_the_run() {
+    let text = "\
+import pytest
+def test_1(): pass
+def test_guard(): pytest.exit('this is the production database')
+def test_2(): open('deleted', 'w')
+";
+    let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
+    let done = suite.muster(&["--slots", "1"]).exits(1);
+    done.says("3 selected = 1 passed + 1 failed + 1 cancelled").says("production database");
+    assert!(!suite.sandbox.path("deleted").exists());
 }
 
 #[test]

@@ -159,3 +159,41 @@ fn test_may_need_an_earlier_file() {
     let Some(suite) = Suite::new(&files) else { return };
     suite.muster(&["--slots", "2"]).exits(0).says("17 selected = 17 passed").says("passed in pytest's: test_b.py");
 }
+
+/// The first test holds a directory until the other has failed on it, and its runner holds it until the end.
+#[test]
+fn collision_is_checked_alone() {
+    let first = "\
+import os, time, pytest
+
+@pytest.fixture(scope='session')
+def holds():
+    if not os.path.exists('collided'):
+        os.mkdir('work')
+        yield
+        os.rmdir('work')
+    else:
+        yield
+
+@pytest.mark.parametrize('number', range(8))
+def test_first(number, holds):
+    while not os.path.exists('collided'): time.sleep(0.01)
+";
+    let second = "\
+import os, time, pytest
+
+@pytest.mark.parametrize('number', range(8))
+def test_second(number):
+    while not (os.path.exists('work') or os.path.exists('collided')): time.sleep(0.01)
+    try:
+        os.mkdir('work')
+    finally:
+        open('collided', 'a').close()
+    os.rmdir('work')
+";
+    for more in [&[][..], &["--fail-fast"]] {
+        let Some(suite) = Suite::new(&[("test_a.py", first), ("test_b.py", second)]) else { return };
+        let args = [&["--slots", "3", "--group-by", "file"], more].concat();
+        suite.muster(&args).exits(0).says("16 selected = 16 passed").says("passed in pytest's: test_b.py");
+    }
+}

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use muster_frameworks::runner_protocol::{Item, Program};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
+use rustix::process::Signal;
 
 use crate::runner::{OWN_VARIABLES, Runner};
 use crate::watch::Watch;
@@ -30,6 +31,14 @@ pub(crate) struct End {
     /// 0 = none.
     pub(crate) signal: u32,
     pub(crate) core_dumped: bool,
+}
+
+impl End {
+    /// Returns true if the program exited or had a fault. Other signals come from outside, as when memory runs out.
+    pub(crate) fn is_own(self) -> bool {
+        let faults = [Signal::ABORT, Signal::SEGV, Signal::BUS, Signal::ILL, Signal::FPE, Signal::TRAP];
+        self.code.is_some() || faults.iter().any(|fault| fault.as_raw().unsigned_abs() == self.signal)
+    }
 }
 
 impl Process {

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from muster_pytest import limits
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
     from types import FrameType
 
     import pytest
@@ -26,23 +27,44 @@ _signal, _kill, _Timer = signal.signal, signal.pthread_kill, threading.Timer
 TAKEN = frozenset((errno.EADDRINUSE, errno.EEXIST, errno.EBUSY))
 # Of a report whose test may do better in another runner.
 MARK = "_muster_taken"
+# Of a report whose failure may come from a test in another runner.
+COLLISION = "_muster_collision"
+# Names from Python's database API, which drivers, Django and SQLAlchemy use.
+DATABASE_ERRORS = frozenset(("DatabaseError", "InterfaceError"))
 
 
 def note(call: pytest.CallInfo, report: pytest.TestReport) -> None:
     """Called for each exception of a test."""
     if getattr(report, "when", "") == "setup" and call.excinfo is not None and is_taken(call.excinfo.value):
         setattr(report, MARK, True)
+    if call.excinfo is not None and any(map(is_from_outside, causes(call.excinfo.value))):
+        setattr(report, COLLISION, True)
 
 
-def is_taken(error: BaseException | None) -> bool:
-    """Whether something is there already that can be there only once; what was raised instead of the error counts."""
+def causes(error: BaseException | None) -> Iterator[BaseException]:
+    """The error, and those that it was raised for."""
     seen: set[int] = set()
     while error is not None and id(error) not in seen:
         seen.add(id(error))
-        if isinstance(error, OSError) and error.errno in TAKEN:
-            return True
+        yield error
         error = error.__cause__ or error.__context__
-    return False
+
+
+def is_taken(error: BaseException) -> bool:
+    """Whether something is there already that can be there only once."""
+    return any(isinstance(cause, OSError) and cause.errno in TAKEN for cause in causes(error))
+
+
+def is_from_outside(error: BaseException) -> bool:
+    """Whether a file, a port or a database has refused something."""
+    if isinstance(error, OSError):
+        return error.errno is not None
+    return any(kind.__name__ in DATABASE_ERRORS for kind in type(error).__mro__)
+
+
+def may_have_collided(reports: list[pytest.TestReport]) -> bool:
+    """Also takes the marks away, so that plugins do not store them."""
+    return True in [report.__dict__.pop(COLLISION, False) for report in reports]
 
 
 def judge(given: dict[str, object], reports: list[pytest.TestReport], result: dict[str, object]) -> bool:

@@ -31,7 +31,8 @@ def run(arguments):
     here = os.getcwd()
     if here not in sys.path:
         sys.path.append(here)
-    sys.argv = ["pytest", *arguments]
+    script = os.path.join(os.path.dirname(sys.executable), "pytest")
+    sys.argv = [script if os.path.exists(script) else "pytest", *arguments]
     plugin = Plugin(context)
     # Exit handlers run in reverse order, so those of the suite come before this one.
     atexit.register(exit_quickly, plugin.watch.opened)

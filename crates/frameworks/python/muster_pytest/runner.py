@@ -72,6 +72,8 @@ class Runner:
         # It runs nothing more, and the keeper knows: what it is given still is somebody else's.
         self.leaving = False
         self.failures = 0
+        # A test has called `pytest.exit`.
+        self.has_exited = False
         self.threads = threading.enumerate()
         # When nothing was in flight last.
         self.used = usage()
@@ -253,15 +255,19 @@ class Runner:
             self.config.hook.pytest_runtest_protocol(item=item, nextitem=self.next_item(item))
         except self.endings as ending:
             note = self.cut_short(item, ending)
+            if isinstance(ending, pytest.exit.Exception):
+                self.has_exited, self.session.shouldstop = True, note
         if self.undecided:
             self.tear_down_late(item)
         result = outcome.result_of(item, self.reports, self.places)
+        collided = elsewhere.may_have_collided(self.reports) and self.context.slots > 1
         if not note and elsewhere.judge(entry, self.reports, result):
             self.leave()
             return result, ""
         if self.sequence is not None:
             self.sequence.took(entry["item"], _monotonic() - began)
-            self.judge_order(entry, item, result)
+            if not self.has_exited:
+                self.judge_order(entry, item, result, collided)
         doubtful = "doubtful" in result
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")
@@ -286,13 +292,15 @@ class Runner:
         self.leaving = True
         self.given.clear()
 
-    def judge_order(self, entry: dict, item: pytest.Item, result: dict) -> None:
+    def judge_order(self, entry: dict, item: pytest.Item, result: dict, collided: bool) -> None:
         """Marks a failure whose test is to run once more, behind those that are listed before it."""
         if result["outcome"] != "failed":
             return
         failure = reordered.signature(item.nodeid, result)
         if not entry.get("in_order"):
-            result.update(self.sequence.doubt(entry["item"], failure in self.confirmed))
+            result.update(self.sequence.doubt(entry["item"], failure in self.confirmed, collided))
+            if "doubtful" in result and self.context.failures_max:
+                result["may_stop"] = True
         if "doubtful" not in result and (failure in self.confirmed or entry.get("in_order")):
             self.journal.keep_confirmed(failure)
 

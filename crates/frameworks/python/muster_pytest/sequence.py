@@ -67,9 +67,14 @@ class Sequence:
             missing.update(position for position in range(begin, end) if self.durations.seconds[position])
         return [self.names[position] for position in sorted(missing)]
 
-    def doubt(self, name: str, is_known: bool) -> dict[str, bool]:
-        """Fields for the result of the last test, if its failure may come of the order. `is_known`: an earlier run has checked it."""
+    def doubt(self, name: str, is_known: bool, collided: bool) -> dict[str, bool]:
+        """Fields for the result of the last test, if its failure may come of the order or of a collision with another runner.
+
+        `is_known`: an earlier run has checked it."""
         file, position = file_of(name), self.positions[name]
+        if collided and not is_known:
+            # Only the shared check has the machine to itself.
+            self.doubted[file] = True
         if file not in self.doubted:
             is_last = position == self.highest
             if is_last and len(self.ran) > position:

@@ -212,7 +212,7 @@ def test_the_suite_sees_the_environment_of_plain_pytest(suite, keeper):
             own = [path for path in sys.path if os.path.isdir(os.path.join(path, "muster_pytest"))]
             assert not own, sys.path
             assert HERE in sys.path
-            assert sys.argv == ["pytest", "-q"], sys.argv
+            assert sys.argv == [os.path.join(os.path.dirname(sys.executable), "pytest"), "-q"], sys.argv
         """,
         test_a="def test_0(): pass\n",
     )

@@ -209,7 +209,7 @@ def test_doctests_and_unittests_are_tests_like_any_other(ran):
     assert found["test_u.py::T::test_0"] == ("failed", "test_u.py", 3)
 
 
-def test_ending_the_run_fails_only_that_test(ran):
+def test_only_pytest_exit_ends_the_run(ran):
     runner = ran(
         test_a="""
         import pytest
@@ -217,13 +217,13 @@ def test_ending_the_run_fails_only_that_test(ran):
         def shared():
             yield
             print("given back")
-        def test_0(shared): pytest.exit("the server is gone")
-        def test_1(shared): raise KeyboardInterrupt
-        def test_2(shared): pass
+        def test_0(shared): raise KeyboardInterrupt
+        def test_1(shared): pass
+        def test_2(shared): pytest.exit("the server is gone")
         """
     )
     found = [(result["outcome"], result.get("message"), "stop" in result) for result in runner.results.values()]
-    assert found == [("failed", "pytest.exit: the server is gone", False), ("failed", "KeyboardInterrupt", False), ("passed", None, False)]
+    assert found == [("failed", "KeyboardInterrupt", False), ("passed", None, False), ("failed", "pytest.exit: the server is gone", True)]
 
 
 def test_a_plugin_that_stops_the_session_says_so(ran):

@@ -161,3 +161,11 @@ def test_slow_earlier_files_are_not_repeated(suite, keeper):
     suite(test_a=slow, test_b="def test_broken(): assert False")
     names = keeper.load(env=LOCAL)
     assert "doubtful" not in keeper.fork(0, 2).run(names[0], names[-1])[1]
+
+
+def test_a_failure_from_outside_is_checked_even_in_order(suite, keeper):
+    suite(test_a="import sqlite3\ndef test_0(): open('gone')\ndef test_1(): sqlite3.connect(':memory:').execute('drop table t')")
+    names = keeper.load("--maxfail=5", env={"MUSTER_FAILURES_MAX": "0"})
+    results = keeper.fork(0, 2).run(*names)
+    assert [(result["doubtful"], result["shares_check"], result["may_stop"]) for result in results] == [(True, True, True)] * 2
+    assert "doubtful" not in keeper.fork(0, 1).run(names[0])[0]

@@ -117,9 +117,15 @@ pub struct TestResult {
     /// The test failed without the tests that are listed before it. It must run once more, after them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub doubtful: bool,
-    /// The doubtful test may be checked in one process with such tests of other files.
+    /// The doubtful test is checked in one process with such tests of other files, while no other runner runs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub shares_check: bool,
+    /// The failure of the doubtful test may end the run, so later tests wait for its check.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub may_stop: bool,
+    /// How the program of a suspect test ended, if nothing outside has ended it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub crash: String,
     /// Reason why the framework has ended its session; no more tests may run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stop: String,

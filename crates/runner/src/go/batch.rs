@@ -21,6 +21,8 @@ use crate::unrunnable::not_here;
 const EXIT_FAILED: i32 = 1;
 /// Message with which a program dies when `-timeout` is over.
 const TIMED_OUT: &str = "test timed out after ";
+/// Beginnings of the messages with which a goroutine ends the whole program.
+const GOROUTINE_BUGS: [&str; 3] = ["panic: ", "fatal error: concurrent map", "fatal error: sync: "];
 /// Beginning of the line in which a program reports the order of its tests. With it, a user can repeat that order.
 const SHUFFLED: &[u8] = b"-test.shuffle ";
 
@@ -315,9 +317,16 @@ impl<'a> BatchProcess<'a> {
             let Some(mut test) = self.tests.remove(&name) else { continue };
             test.begin(runner)?;
             test.held.add(&test.item, &self.nobodys);
-            let outcome = if several { Outcome::Suspect } else { Outcome::Crashed };
-            let result = test.gone(outcome, &death);
-            runner.ended(if several { result } else { ended_with(result, end) })?;
+            let result = if several {
+                let crash = if end.is_own() { how(end) } else { String::new() };
+                let cause = if crash.is_empty() || death.is_empty() { String::new() } else { format!(" ({death})") };
+                TestResult { crash: crash + &cause, ..test.gone(Outcome::Suspect, &death) }
+            } else {
+                // The goroutine may be one that an earlier test has left. A second try, alone, would hide that.
+                let is_bug = GOROUTINE_BUGS.iter().any(|bug| death.starts_with(bug));
+                ended_with(test.gone(if is_bug { Outcome::Failed } else { Outcome::Crashed }, &death), end)
+            };
+            runner.ended(result)?;
         }
         Ok(())
     }

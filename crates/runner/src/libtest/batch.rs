@@ -227,7 +227,8 @@ impl<'a> BatchProcess<'a> {
         for item in names.iter().filter_map(|name| self.waiting.remove(name)).collect::<Vec<_>>() {
             self.begin(runner, &item)?;
             let result = TestResult { token: item.token, outcome, message: message.clone(), ..Default::default() };
-            runner.ended(if none_began { ended_with(result, end) } else { result })?;
+            let crash = if end.is_own() { how(end) } else { String::new() };
+            runner.ended(if none_began { ended_with(result, end) } else { TestResult { crash, ..result } })?;
         }
         Ok(())
     }

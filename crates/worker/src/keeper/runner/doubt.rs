@@ -1,9 +1,11 @@
-//! Tests that failed when run out of the listed order, and that run once more in that order.
+//! Tests that failed out of the listed order or beside other tests, and that run once more in that order.
 
 use muster_proto::v1::Start;
 
-use super::super::state::Keeper;
+use super::super::state::{Keeper, Slot};
+use super::process::Runner;
 use super::stretch::file_of;
+use super::suite::ORDINARY;
 
 fn run_of(start: &Start) -> u64 {
     start.task.unwrap_or_default().run
@@ -11,6 +13,10 @@ fn run_of(start: &Start) -> u64 {
 
 fn index_of(start: &Start) -> u32 {
     start.task.unwrap_or_default().index
+}
+
+fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
+    runner.current.iter().map(|current| &current.start).chain(&runner.fed).chain(&runner.reserved)
 }
 
 impl Keeper {
@@ -24,19 +30,54 @@ impl Keeper {
         both.is_some_and(|shares| shares == (true, true) || file_of(one) == file_of(other))
     }
 
-    /// Returns true if a test is in doubt, and its check cannot begin yet. The check repeats earlier tests, so they must
-    /// have ended.
+    fn runners_of(&self, run: u64) -> impl Iterator<Item = &Runner> {
+        self.slots.iter().filter_map(|slot| slot.runner.as_ref()).filter(move |runner| runner.run == run)
+    }
+
+    /// Returns true if a test that the check would repeat has not ended.
+    fn has_earlier_tests(&self, start: &Start, shares: bool) -> bool {
+        let run = run_of(start);
+        let mut open = self.runners_of(run).flat_map(held_by).chain(self.runners.suites.tests_of(run));
+        open.any(|other| index_of(other) < index_of(start) && (shares || file_of(other) == file_of(start)))
+    }
+
+    /// Returns true if a shared check waits only for other runners. It comes after all other tests, unless its result
+    /// could end the run.
+    fn is_due(&self, start: &Start) -> bool {
+        let run = run_of(start);
+        let stops_early = self.runners.stop_early.contains(&run);
+        self.runners.suites.waiting_of(run) == 0 || (stops_early && !self.has_earlier_tests(start, true))
+    }
+
+    fn has_shared_check_running(&self, run: u64) -> bool {
+        self.runners_of(run).flat_map(held_by).any(|start| self.shares_check(start) == Some(true))
+    }
+
+    /// Returns true if the suite's runners must end, and no new ones may begin. A shared check runs alone, because the
+    /// failure may have come from a file or port that another process used.
+    pub(super) fn makes_way_for_check(&self, run: u64) -> bool {
+        let is_shared = |start: &&Start| run_of(start) == run && self.shares_check(start) == Some(true);
+        let first = || self.queue.iter().filter(is_shared).min_by_key(|start| index_of(start));
+        !self.runners.doubtful.is_empty()
+            && (self.has_shared_check_running(run) || first().is_some_and(|start| self.is_due(start)))
+    }
+
+    /// Returns true if a test is in doubt, and its check cannot begin yet.
     pub(super) fn check_must_wait(&self, start: &Start) -> bool {
         let Some(shares) = self.shares_check(start) else { return false };
         let run = run_of(start);
-        let is_earlier =
-            |other: &Start| index_of(other) < index_of(start) && (shares || file_of(other) == file_of(start));
-        let mut runners = self.slots.iter().filter_map(|slot| slot.runner.as_ref()).filter(|runner| runner.run == run);
-        runners.any(|runner| {
-            let mut held =
-                runner.current.iter().map(|current| &current.start).chain(&runner.fed).chain(&runner.reserved);
-            held.any(is_earlier) || runner.reserved.iter().any(|first| self.are_checked_together(first, start))
-        }) || self.runners.suites.tests_of(run).any(is_earlier)
+        if shares {
+            // An idle runner still has its fixtures. Only those with special needs stay for later tests.
+            let is_in_the_way = |slot: &Slot| {
+                let runner = slot.runner.as_ref().filter(|runner| runner.run == run);
+                runner.is_some_and(|runner| !runner.is_idle() || runner.isolated || slot.held.needs() == ORDINARY)
+            };
+            return self.slots.iter().any(is_in_the_way) || !self.is_due(start);
+        }
+        let mut reserved = self.runners_of(run).flat_map(|runner| &runner.reserved);
+        reserved.any(|first| self.are_checked_together(first, start))
+            || self.has_shared_check_running(run)
+            || self.has_earlier_tests(start, false)
     }
 
     /// Returns the tests for a runner that was created for this test alone. If the test is in doubt, others in doubt are
@@ -46,8 +87,13 @@ impl Keeper {
             return vec![first];
         }
         let queue = std::mem::take(&mut self.queue).into_iter();
+        let is_alone = self.shares_check(&first) == Some(true);
+        let is_ready = |start: &Start| {
+            let shares = self.shares_check(start) == Some(true);
+            (is_alone || !shares) && !self.has_earlier_tests(start, shares)
+        };
         let (mut batch, rest): (Vec<Start>, Vec<Start>) =
-            queue.partition(|start| self.are_checked_together(&first, start) && !self.check_must_wait(start));
+            queue.partition(|start| self.are_checked_together(&first, start) && is_ready(start));
         self.queue = rest.into();
         batch.push(first);
         batch.sort_by_key(index_of);

@@ -14,6 +14,7 @@ mod pick;
 mod process;
 mod stretch;
 mod suite;
+mod suspects;
 mod talk;
 mod templates;
 
@@ -27,6 +28,7 @@ pub(super) use choose::Next;
 use hub::Hub;
 pub(super) use process::{Runner, Template};
 use suite::Suites;
+use suspects::Suspects;
 
 use super::attempt::Attempt;
 
@@ -47,6 +49,9 @@ pub(super) struct Runners {
     /// Runs and tokens of tests that run once more, after the tests that are listed before them.
     /// The value is true if the check shares its process with other files.
     doubtful: BTreeMap<(u64, u64), bool>,
+    /// Runs that a failure in doubt may end.
+    stop_early: BTreeSet<u64>,
+    suspects: Suspects,
     pub(super) suites: Suites,
 }
 
@@ -90,6 +95,8 @@ impl Runners {
     pub(super) fn forget(&mut self, run: u64) {
         self.suites.forget(run);
         self.drained.remove(&run);
+        self.stop_early.remove(&run);
+        self.suspects.forget(run);
         self.groups_that_go_on.retain(|(of, _)| *of != run);
         self.doubtful.retain(|(of, _), _| *of != run);
     }

@@ -15,7 +15,7 @@ use super::stretch::{self, Pace, Stand, Waiting};
 use crate::limits::{SESSION_OVER_MS, STRETCH_LOW, SUITE_TURN_MS};
 
 /// Needs of a test that any runner of its suite can execute.
-const ORDINARY: Needs = Needs { slots: 1, gpus: 0 };
+pub(super) const ORDINARY: Needs = Needs { slots: 1, gpus: 0 };
 /// Weight of the history in the average duration of a suite's tests.
 const AVERAGE_WEIGHT: u64 = 7;
 
@@ -179,7 +179,7 @@ impl Keeper {
             return true;
         }
         let takes = runner.takes as usize;
-        let yields = self.yields(slot, now);
+        let yields = self.yields(slot, now) || self.makes_way_for_check(run);
         let mut next = if yields || over.is_some() { Vec::new() } else { self.next_of_suite(slot, now) };
         next.truncate(takes);
         if next.is_empty() {
@@ -314,6 +314,9 @@ impl Keeper {
     }
 
     fn takes_runner(&self, run: u64, now: Now, without_runner: bool) -> bool {
+        if self.makes_way_for_check(run) {
+            return false;
+        }
         let stands = self.stands(run, None, now);
         let one_runner = self.runners.suites.known.get(&run).is_some_and(|suite| suite.one_runner);
         if stands.is_empty() || without_runner || one_runner {

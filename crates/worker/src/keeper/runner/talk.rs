@@ -187,11 +187,13 @@ impl Keeper {
         }
         let test = (current.start.task.unwrap_or_default().run, result.token);
         if result.doubtful && !current.revoked && self.runners.doubtful.insert(test, result.shares_check).is_none() {
+            self.runners.stop_early.extend(result.may_stop.then_some(test.0));
             self.queue.push_back(Start { isolate: true, ..current.start });
             return;
         }
         self.runners.doubtful.remove(&test);
-        let exited = self.ended_with(slot_number, current, result);
+        let blamed = self.runners.suspects.judge(current.start.task.unwrap_or_default(), result);
+        let exited = self.ended_with(slot_number, current, blamed.as_ref().unwrap_or(result));
         self.ended.push(exited);
     }
 

@@ -1,0 +1,55 @@
+//! Tests that were running together when their program crashed. Each runs again alone, to find the cause.
+//!
+//! A race between tests does not happen again then. The run must still fail, as it does with the plain tool.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use muster_frameworks::runner_protocol::{Outcome, TestResult};
+use muster_proto::v1::TaskRef;
+
+/// The crash of each run that no test has explained yet, and the indexes of the tests that have not run again.
+#[derive(Default)]
+pub(super) struct Suspects(BTreeMap<u64, (String, BTreeSet<u32>)>);
+
+impl Suspects {
+    /// Notes a result. Returns a failure in its place if all suspects have now passed alone.
+    pub(super) fn judge(&mut self, task: TaskRef, result: &TestResult) -> Option<TestResult> {
+        if !result.crash.is_empty() {
+            self.0.entry(task.run).or_insert_with(|| (result.crash.clone(), BTreeSet::new())).1.insert(task.index);
+        }
+        let (_, left) = self.0.get_mut(&task.run).filter(|_| result.outcome != Outcome::Suspect)?;
+        let has_passed = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
+        if !left.remove(&task.index) || (has_passed && !left.is_empty()) {
+            return None;
+        }
+        let (crash, _) = self.0.remove(&task.run)?;
+        let message =
+            format!("its program ended with {crash} while it ran beside other tests; alone, each of them passes");
+        has_passed.then(|| TestResult { outcome: Outcome::Failed, message, ..result.clone() })
+    }
+
+    pub(super) fn forget(&mut self, run: u64) {
+        self.0.remove(&run);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns which of two suspects is blamed after these results of their second attempts.
+    fn blamed(outcomes: [Outcome; 2]) -> [bool; 2] {
+        let mut suspects = Suspects::default();
+        let suspect = TestResult { outcome: Outcome::Suspect, crash: "signal 11".into(), ..TestResult::default() };
+        assert_eq!([0, 1].map(|index| suspects.judge(TaskRef::at(1, index), &suspect)), [None, None]);
+        let alone = |index: u32| TestResult { outcome: outcomes[index as usize], ..TestResult::default() };
+        [0, 1].map(|index| suspects.judge(TaskRef::at(1, index), &alone(index)).is_some())
+    }
+
+    #[test]
+    fn last_suspect_fails_if_all_pass() {
+        assert_eq!(blamed([Outcome::Passed, Outcome::Passed]), [false, true]);
+        assert_eq!(blamed([Outcome::Crashed, Outcome::Passed]), [false, false]);
+        assert_eq!(blamed([Outcome::Passed, Outcome::Crashed]), [false, false]);
+    }
+}
