@@ -200,10 +200,12 @@ class Failing:
             size = _stat(self.path).st_size
         except OSError:
             size = 0
-        if size != self.size:
-            self.size = size
-            with _file(self.path, encoding="utf-8") as lines:
-                self.names.update(json.loads(line) for line in lines if line.endswith("\n"))
+        if size > self.size:
+            with _file(self.path, "rb") as file:
+                file.seek(self.size)
+                lines = [line for line in file if line.endswith(b"\n")]
+            self.size += sum(map(len, lines))
+            self.names.update(map(json.loads, lines))
         return name in self.names
 
 
