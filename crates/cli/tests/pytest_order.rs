@@ -197,3 +197,36 @@ def test_second(number):
         suite.muster(&args).exits(0).says("16 selected = 16 passed").says("passed in pytest's: test_b.py");
     }
 }
+
+/// The first test is in pytest's order, and fails only in an assertion. The others overwrite its file until it has failed.
+#[test]
+fn overwritten_file_is_a_collision() {
+    let store = "\
+import os, time
+def put(text): open('value', 'w').write(text)
+def get(): return open('value').read()
+def until(holds):
+    while not holds(): time.sleep(0.01)
+";
+    let first = "\
+import os, pytest, store
+def test_own_value():
+    store.put('a')
+    if not os.path.islink('runner'):
+        os.symlink(f'/proc/{os.getpid()}', 'runner')
+        store.until(lambda: store.get() == 'b')
+        assert False
+    assert store.get() == 'a'
+@pytest.mark.parametrize('number', range(7))
+def test_next(number): open('idle', 'a').close()
+";
+    let second = "\
+import os, pytest, store
+@pytest.mark.parametrize('number', range(8))
+def test_overwrites(number):
+    store.until(lambda: os.path.islink('runner'))
+    store.until(lambda: os.path.exists('idle') or store.put('b'))
+";
+    let Some(suite) = Suite::new(&[("store.py", store), ("test_a.py", first), ("test_b.py", second)]) else { return };
+    suite.muster(&["--slots", "2", "--group-by", "file"]).exits(0).says("16 selected = 16 passed");
+}

@@ -25,6 +25,9 @@ ANSWER_MS = 2
 # A failure out of order is checked behind all earlier tests, if they take this long at most and are this many.
 EARLIER_S = 5
 EARLIER_TESTS_MAX = 10_000
+# After a failure beside changed files: how long a runner watches whether others overwrite them, and how often.
+OVERWRITE_WAIT_MS = 500
+OVERWRITE_WAITS_MAX = 3
 # Files of one runner whose failures are checked in a process each. Further files share one.
 DOUBTED_FILES_MAX = 10
 # Files that are named because their tests passed only then.

@@ -18,6 +18,7 @@ from muster_pytest import capture, elsewhere, journal, limits, outcome, output, 
 from muster_pytest.durations import Durations
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
 from muster_pytest.listing import Stand
+from muster_pytest.overwrites import Overwrites
 from muster_pytest.sequence import Sequence
 
 _usage, _self, _children = resource.getrusage, resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN
@@ -94,6 +95,7 @@ class Runner:
         # None: everything runs in the order of the listing.
         self.sequence = self.new_sequence()
         self.confirmed = reordered.remembered(self.config, reordered.CONFIRMED)
+        self.overwrites = Overwrites(context.directory)
         self.idle = Idle(session.config)
         self.words = self.captured = None
         # By these a test ends the whole session.
@@ -267,7 +269,7 @@ class Runner:
         if self.sequence is not None:
             self.sequence.took(entry["item"], _monotonic() - began)
             if not self.has_exited:
-                self.judge_order(entry, item, result, collided)
+                self.judge_order(entry, item, result, collided, _monotonic() - began)
         doubtful = "doubtful" in result
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")
@@ -292,13 +294,18 @@ class Runner:
         self.leaving = True
         self.given.clear()
 
-    def judge_order(self, entry: dict, item: pytest.Item, result: dict, collided: bool) -> None:
+    def judge_order(self, entry: dict, item: pytest.Item, result: dict, collided: bool, seconds: float) -> None:
         """Marks a failure whose test is to run once more, behind those that are listed before it."""
         if result["outcome"] != "failed":
             return
         failure = reordered.signature(item.nodeid, result)
         if not entry.get("in_order"):
             result.update(self.sequence.doubt(entry["item"], failure in self.confirmed, collided))
+            # This comes last: two runners that watch each other see nothing.
+            may_watch = "doubtful" not in result and failure not in self.confirmed and entry.get("others") and self.context.directory
+            folders = {str(self.config.invocation_params.dir), str(item.path.parent)}
+            if may_watch and self.overwrites.are_beside(folders, entry["item"], seconds):
+                result.update(self.sequence.doubt(entry["item"], is_known=False, collided=True))
             if "doubtful" in result and self.context.failures_max:
                 result["may_stop"] = True
         if "doubtful" not in result and (failure in self.confirmed or entry.get("in_order")):

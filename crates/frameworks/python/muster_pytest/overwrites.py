@@ -1,0 +1,78 @@
+"""Notices that another runner overwrites or deletes files beside a test that has just failed.
+
+Tests that use the same file at the same time often fail only in an assertion, so the error does not show the collision.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import time
+
+from muster_pytest import journal, limits
+
+# Tests replace these.
+_scan, _stat, _poll, _clock, _now = os.scandir, os.stat, select.poll, time.clock_gettime_ns, time.CLOCK_REALTIME
+# The kernel stamps files with a clock that is up to this much behind.
+STAMP_LAG_NS = 20_000_000
+POLL_MS = 5
+
+# Time of the last change and size, by path.
+Files = dict[str, tuple[int, int]]
+
+
+def files_in(folders: set[str]) -> Files:
+    found: Files = {}
+    for folder in folders:
+        try:
+            with _scan(folder) as entries:
+                for entry in (entry for entry in entries if not entry.name.startswith((".", "__pycache__"))):
+                    status = entry.stat(follow_symlinks=False)
+                    found[entry.path] = status.st_mtime_ns, status.st_size if entry.is_file() else -1
+        except OSError:
+            # Something was deleted meanwhile. It is then missing here, too.
+            continue
+    return found
+
+
+def is_overwritten(before: Files, after: Files) -> bool:
+    """Appending to a file, as to a log, does not count. Nor do new entries in a directory."""
+    gone = before.keys() - after.keys()
+    return bool(gone) or any(after[path][0] != changed and 0 <= after[path][1] <= size for path, (changed, size) in before.items())
+
+
+class Overwrites:
+    """One for each runner. `directory` is shared by the runners of a suite."""
+
+    def __init__(self, directory: str) -> None:
+        self.directory = directory
+        self.is_seen = False
+        self.waits_left = limits.OVERWRITE_WAITS_MAX
+
+    def are_beside(self, folders: set[str], name: str, seconds: float) -> bool:
+        """Whether the test, which took so long, may have met another in these folders. Waits a moment to see what the others do."""
+        if not self.is_seen and not self.waits_left:
+            return False
+        files = files_in(folders)
+        began = _clock(_now) - int(seconds * 1e9) - STAMP_LAG_NS
+        # A deleted file shows only in its directory.
+        changes = [changed for changed, _ in files.values()] + [_stat(folder).st_mtime_ns for folder in folders if os.path.isdir(folder)]
+        if max(changes, default=0) < began:
+            return False
+        if not self.is_seen:
+            self.waits_left -= 1
+            self.is_seen = self.watch(folders, files, name)
+        return self.is_seen
+
+    def watch(self, folders: set[str], files: Files, name: str) -> bool:
+        is_alone = False
+        for _ in range(limits.OVERWRITE_WAIT_MS // POLL_MS):
+            _poll().poll(POLL_MS)
+            before, files = files, files_in(folders)
+            if is_overwritten(before, files):
+                return True
+            # `died` lists the tests in flight. A runner between two tests has none, so this looks twice.
+            is_alone, was_alone = not set(journal.died(self.directory)) - {name}, is_alone
+            if is_alone and was_alone:
+                return False
+        return False
