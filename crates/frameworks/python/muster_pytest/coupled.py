@@ -10,13 +10,16 @@ import re
 from collections import Counter, defaultdict
 from pathlib import PosixPath
 from types import FunctionType
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
 from muster_pytest import gathering, records, state
 
-STORE_GLOBAL = dis.opmap["STORE_GLOBAL"]
+STORE_GLOBAL, STORE_ATTR = dis.opmap["STORE_GLOBAL"], dis.opmap["STORE_ATTR"]
+SETUPS = ("setUp", "setUpClass", "setup_method", "setup_class", "setup_function", "setup_module")
+# Size of the bytecode up to which a test is disassembled, which is slow.
+SHORT_TEST_BYTES = 600
 # Calls that create or delete a file. `open` also needs a mode.
 WRITING = frozenset(("write_text", "write_bytes", "unlink", "rmtree", "sqlite3"))
 OPENING = WRITING | {"open"}
@@ -24,6 +27,20 @@ MODES = frozenset(("w", "wb", "w+", "wt"))
 # Code that mentions one of these probably has a directory of its own.
 PRIVATE = re.compile(r"tmp|temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|patch", re.IGNORECASE)
 FILE_NAME = re.compile(r"[\w./-]*\w\.[a-z]\w{0,6}")
+
+
+def sets_attribute_of_pytest(function: FunctionType) -> bool:
+    steps = list(dis.get_instructions(function)) if len(function.__code__.co_code) <= SHORT_TEST_BYTES else []
+    return any(step.opname == "STORE_ATTR" and steps[at - 1].argval == "pytest" for at, step in enumerate(steps))
+
+
+class Fixture(NamedTuple):
+    # It gives an empty container to several tests.
+    is_empty: bool
+    # It gathers something, and checks or writes that at the end of the module.
+    is_checked: bool
+    # Files with fixed names.
+    written: set[str]
 
 
 class Coupled:
@@ -34,7 +51,8 @@ class Coupled:
         self.joined: set[str] = set()
         self.empty: dict[int, set[str]] = {}
         self.written: dict[FunctionType, set[str]] = {}
-        self.fixtures: dict[int, tuple[bool, set[str]]] = {}
+        self.fixtures: dict[int, Fixture] = {}
+        self.setups: dict[int, set[str]] = {}
         writers: dict[str, Counter[str]] = defaultdict(Counter)
         known: dict[int, set[str]] = {}
         for item, file in files.items():
@@ -52,32 +70,42 @@ class Coupled:
     def look_at(self, item: pytest.Function, info: Any, file: str) -> set[str]:
         """Notes whether the test shares a variable. Returns the fixed files that it or its fixtures write."""
         # `item.obj` would create an instance of the test's class.
-        function = gathering.unwrap(getattr(getattr(item.parent, "obj", None), item.originalname, None))
-        names: set[str] = set()
+        owner = getattr(item.parent, "obj", None)
+        function = gathering.unwrap(getattr(owner, item.originalname, None))
+        if id(owner) not in self.setups:
+            setups = filter(None, (gathering.unwrap(getattr(owner, name, None)) for name in SETUPS))
+            self.setups[id(owner)] = set().union(*map(self.written_by, setups))
+        names = self.setups[id(owner)]
         if function is not None:
             if self.uses_variable(function):
                 self.alone.add(file)
-            names = self.written_by(function)
-        for definitions in info.name2fixturedefs.values():
-            checks, written = self.of_fixture(definitions[-1])
-            if checks:
-                self.alone.add(file)
-            names = names | written
+            names = names | self.written_by(function)
+        for name, definitions in info.name2fixturedefs.items():
+            fixture = self.of_fixture(definitions[-1])
+            if fixture.is_checked or (fixture.is_empty and name in info.argnames):
+                (self.alone if definitions[-1].scope == "module" else self.joined).add(file)
+            names = names | fixture.written
         return set() if names and any(map(PRIVATE.search, info.argnames)) else names
 
-    def of_fixture(self, definition: pytest.FixtureDef[object]) -> tuple[bool, set[str]]:
-        """Whether the fixture gathers something for the end of its module, and the fixed files that it writes."""
+    def of_fixture(self, definition: pytest.FixtureDef[object]) -> Fixture:
         if id(definition) not in self.fixtures:
             function = gathering.unwrap(definition.func) if gathering.is_own(definition.func) else None
-            gathers = function is not None and definition.scope == "module" and bool(records.used_after(function))
-            self.fixtures[id(definition)] = gathers, self.written_by(function) if function is not None else set()
+            self.fixtures[id(definition)] = Fixture(
+                is_empty=function is not None and definition.scope not in ("function", "class") and records.gives_empty(function),
+                is_checked=function is not None and definition.scope == "module" and bool(records.used_after(function)),
+                written=self.written_by(function) if function is not None else set(),
+            )
         return self.fixtures[id(definition)]
 
     def uses_variable(self, function: FunctionType) -> bool:
         space, code = function.__globals__, function.__code__
         if id(space) not in self.empty:
             self.empty[id(space)] = state.empty_names(space)
-        return STORE_GLOBAL in code.co_code[::2] or not self.empty[id(space)].isdisjoint(code.co_names)
+        operations = code.co_code[::2]
+        if STORE_GLOBAL in operations or not self.empty[id(space)].isdisjoint(code.co_names):
+            return True
+        # Some suites use the module `pytest` as their store, as in `pytest.token = ...`.
+        return STORE_ATTR in operations and "pytest" in code.co_names and sets_attribute_of_pytest(function)
 
     def written_by(self, function: FunctionType) -> set[str]:
         code = function.__code__

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import dis
 import os
+import sys
 from collections.abc import Iterable, Iterator
-from types import CodeType, FunctionType, ModuleType
+from types import CodeType, FunctionType, MethodType, ModuleType
 
 import pytest
 
@@ -17,6 +18,7 @@ from muster_pytest import environment, state
 from muster_pytest.state import CONTAINERS
 
 ENDS = ("pytest_sessionfinish", "pytest_terminal_summary", "pytest_unconfigure")
+WRAPPERS_MAX = 100
 AT_EXIT = "<atexit>"
 # The template calls these with all that happened in the runners.
 REPLAYED = (
@@ -58,14 +60,22 @@ def own_hooks(plugin: object, names: Iterable[str]) -> list[str]:
 
 
 def unwrap(function: object) -> FunctionType | None:
-    """The function that somebody wrote; None if there is none."""
-    for name in ("__func__", "_get_wrapped_function", "__pytest_wrapped__", "__wrapped__"):
-        inner = getattr(function, name, None)
-        if name == "_get_wrapped_function" and inner is not None:
-            inner = inner()
-        if inner is not None:
-            return unwrap(getattr(inner, "obj", inner))
-    return function if isinstance(function, FunctionType) else None
+    """The function that somebody wrote; None if there is none. Other objects are not touched: they may be mocks or proxies."""
+    for _ in range(WRAPPERS_MAX):
+        kind = type(function)
+        if kind in (MethodType, staticmethod, classmethod):
+            function = function.__func__  # type: ignore[attr-defined]
+        elif str(kind.__module__).startswith("_pytest.") and hasattr(kind, "_get_wrapped_function"):
+            function = function._get_wrapped_function()  # type: ignore[attr-defined]
+        elif type(function) is not FunctionType:
+            return None
+        elif "__pytest_wrapped__" in vars(function):
+            function = vars(function)["__pytest_wrapped__"].obj
+        elif type(vars(function).get("__wrapped__")) is FunctionType:
+            function = vars(function)["__wrapped__"]
+        else:
+            return function
+    return None
 
 
 def is_own(function: object) -> bool:
@@ -86,13 +96,16 @@ def names_in(code: CodeType) -> Iterator[str]:
             yield constant
 
 
+def stored_in(code: CodeType) -> list[str]:
+    """Global names and attributes that code gives a value."""
+    return [step.argval for step in dis.get_instructions(code) if step.opname in ("STORE_GLOBAL", "STORE_ATTR")]
+
+
 def changed_in(code: CodeType) -> Iterator[str]:
     """Names that code gives a value, or whose contents it may change."""
-    steps = list(dis.get_instructions(code))
+    steps = dis.get_instructions(code)
     changes = not CHANGES.isdisjoint(code.co_names) or any(step.opname in ("STORE_SUBSCR", "DELETE_SUBSCR") for step in steps)
-    for step in steps:
-        if step.opname in ("STORE_GLOBAL", "STORE_ATTR"):
-            yield str(step.argval)
+    yield from stored_in(code)
     if changes:
         yield from code.co_names
     for constant in code.co_consts:
@@ -130,14 +143,17 @@ class Functions:
         known = self.reached(name for name in self.functions if name in REPLAYED or name.startswith(BEFORE))
         during = self.reached(self.functions.keys() - at_end - known)
         changed = {name for function in during for name in changed_in(self.functions[function])}
-        noted = {name for function in known for name in names_in(self.functions[function])}
+        stored = {name for function in during for name in stored_in(self.functions[function])}
+        noted = {name for function in self.reached(REPLAYED) for name in names_in(self.functions[function])}
         mentioned = {name for function in at_end for name in names_in(self.functions[function])}
         for name in sorted(mentioned):
             value = self.value(name, session)
-            if name in changed and isinstance(value, (int, str, *CONTAINERS)):
+            if name in changed and (issubclass(type(value), (int, str, *CONTAINERS)) or type(self.space.get(name)) is pytest.StashKey):
                 return name
-            if name in self.space and name not in noted and state.is_blank(value):
-                # Nothing here fills it: tests do.
+            if name in stored and value is None:
+                return name
+            if name not in noted and state.is_blank(value):
+                # Reports do not fill it, so tests do.
                 return name
             if name not in noted and name not in self.functions and (inner := blank_behind(value, mentioned)):
                 return inner
@@ -146,7 +162,7 @@ class Functions:
     def kept_with_tests(self, during: set[str], mentioned: set[str]) -> str:
         """The attribute that hooks give to each test, and that an end reads from the session's tests."""
         for code in (self.functions[function] for function in sorted(during) if "items" in mentioned):
-            given = [step.argval for step in dis.get_instructions(code) if step.opname == "STORE_ATTR"]
+            given = stored_in(code)
             given += [text for text in code.co_consts if isinstance(text, str) and text.isidentifier() and "setattr" in code.co_names]
             given += [name for name in ("stash", "user_properties") if name in code.co_names]
             for name in sorted(mentioned):
@@ -156,9 +172,9 @@ class Functions:
 
     def value(self, name: str, session: pytest.Session) -> object:
         """What a name stands for, here or as an attribute of what hooks are given."""
-        if name in self.space:
+        if name in self.space and name not in self.functions:
             value = self.space[name]
-            if isinstance(value, pytest.StashKey):
+            if type(value) is pytest.StashKey:
                 return next((at.stash[value] for at in (session.config, session) if value in at.stash), None)
             return value
         for owner in (self.plugin, session.config, session):
@@ -168,9 +184,11 @@ class Functions:
 
 
 def blank_behind(value: object, mentioned: set[str]) -> str:
-    """The name of a blank object that an end reaches through another module of the suite, or through a function of one."""
+    """The name of a blank object that an end reaches through a class, another module or an imported function of the suite."""
     if type(value) is FunctionType and is_own(value):
         spaces = [(value.__globals__, set(value.__code__.co_names))]
+    elif type(value) is type and state.is_own_module(sys.modules.get(value.__module__)):
+        spaces = [(dict(vars(value)), mentioned)]
     elif state.is_own_module(value):
         functions = (vars(value).get(name) for name in mentioned)
         called = [function for function in functions if type(function) is FunctionType and is_own(function)]

@@ -142,6 +142,25 @@ def test_an_option_that_writes_expected_results(reason):
             yield found
             assert len(found) == 12
         """,
+        "import pytest\n@pytest.fixture(scope='session', autouse=True)\ndef end(request): yield; print(request.session.testsfailed)\n",
+        # Made by the first test.
+        "def pytest_runtest_setup(item): item.session.last = 1\ndef pytest_sessionfinish(session): print(session.last)\n",
+        """
+        import pytest
+        KEY = pytest.StashKey()
+        def pytest_runtest_setup(item): item.config.stash.setdefault(KEY, []).append(item)
+        def pytest_unconfigure(config): print(config.stash.get(KEY, []))
+        """,
+        # Filled by tests through the configuration, or a class.
+        "def pytest_configure(config): config.notes = []\ndef pytest_unconfigure(config): print(config.notes)\n",
+        """
+        import pytest
+        def pytest_configure(config): config.notes = []
+        @pytest.fixture
+        def notes(request): return request.config.notes
+        def pytest_unconfigure(config): print(config.notes)
+        """,
+        "class Notes:\n    rows = []\ndef pytest_unconfigure(): print(Notes.rows)\n",
         "import atexit\nSEEN = []\natexit.register(lambda: print(SEEN))\n",
     ],
 )
@@ -224,3 +243,14 @@ THREAD = "import threading, time\nthreading.Thread(target=time.sleep, args=(60,)
 def test_what_a_session_has_where_forking_is_not_safe(reason, why, text):
     found = reason(conftest=text, test_a=TEST)
     assert why in found and bool(why) == bool(found)
+
+
+def test_mocks_and_proxies_of_the_suite_do_no_harm(reason):
+    text = """
+    from unittest.mock import Mock
+    class Unbound:
+        def __getattr__(self, name): raise RuntimeError("outside of a request")
+    def pytest_collection_finish(): globals().update(request=Unbound(), client=Mock())
+    def pytest_unconfigure(): print(len([request, client]))
+    """
+    assert reason(conftest=text, test_a=TEST) == ""
