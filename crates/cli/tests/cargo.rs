@@ -189,6 +189,26 @@ fn nextest_config_is_named_as_ignored() {
 }
 
 #[test]
+fn crash_that_needs_company_fails() {
+    let text = "\
+static BOTH: std::sync::Barrier = std::sync::Barrier::new(2);
+fn meet() {
+    // Alone, a test has a task's variables.
+    if std::env::var_os(\"MUSTER_TASK\").is_none() {
+        BOTH.wait();
+        std::process::abort();
+    }
+}
+#[test] fn a() { meet() }
+#[test] fn b() { meet() }
+";
+    let project = Project::new("killers");
+    project.sandbox.write("tests/race.rs", text);
+    let done = project.run(&["--slots", "2", "--", "--test", "race"]).exits(1);
+    done.says("2 selected = 1 passed + 1 failed").says("while it ran beside other tests");
+}
+
+#[test]
 fn crashing_tests_fail_alone() {
     let apart: &[&str] = &["--slots", "2", "--isolate", "process"];
     for how in [&["--slots", "1"] as &[&str], &["--slots", "2"], &["--slots", "2", "--isolate", "split"], apart] {
