@@ -229,7 +229,7 @@ def died(directory):
     """Tests in flight when their runners died, by the name under which they were given."""
     for name in sorted(os.listdir(directory)):
         if name.endswith(FLIGHT):
-            with open(os.path.join(directory, name), "rb") as file:
+            with _file(os.path.join(directory, name), "rb") as file:
                 test = file.read().split(b"\0", 1)[0].decode("utf-8", "replace")
             if test:
                 yield test

@@ -169,3 +169,23 @@ def test_a_failure_from_outside_is_checked_even_in_order(suite, keeper):
     results = keeper.fork(0, 2).run(*names)
     assert [(result["doubtful"], result["shares_check"], result["may_stop"]) for result in results] == [(True, True, True)] * 2
     assert "doubtful" not in keeper.fork(0, 1).run(names[0])[0]
+
+
+def test_watching_for_overwrites_survives_a_replaced_open(suite, keeper):
+    suite(
+        test_a="""
+        import builtins, os, pytest
+        @pytest.fixture(scope="module", autouse=True)
+        def no_flights():
+            real = builtins.open
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(builtins, "open", lambda path, *more, **named: real(str(path).replace(".flight", ".fake"), *more, **named))
+                yield
+        def test_0():
+            os.mkdir("new")
+            assert False
+        def test_1(): pass
+        """
+    )
+    names = keeper.load()
+    assert [result["outcome"] for result in keeper.fork(0, 2).run(*names, others=True)] == ["failed", "passed"]
