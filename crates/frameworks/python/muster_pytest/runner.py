@@ -73,8 +73,6 @@ class Runner:
         # It runs nothing more, and the keeper knows: what it is given still is somebody else's.
         self.leaving = False
         self.failures = 0
-        # A test has called `pytest.exit`.
-        self.has_exited = False
         self.threads = threading.enumerate()
         # When nothing was in flight last.
         self.used = usage()
@@ -248,7 +246,7 @@ class Runner:
         return result, self.renderer.render([stand.report], "", entry.get("color"))
 
     def execute(self, entry, item):
-        note = ""
+        note, has_exited = "", False
         if self.sequence is not None:
             self.sequence.add(entry["item"])
         self.tear_down_before(item)
@@ -258,7 +256,7 @@ class Runner:
         except self.endings as ending:
             note = self.cut_short(item, ending)
             if isinstance(ending, pytest.exit.Exception):
-                self.has_exited, self.session.shouldstop = True, note
+                has_exited, self.session.shouldstop = True, note
         if self.undecided:
             self.tear_down_late(item)
         result = outcome.result_of(item, self.reports, self.places)
@@ -268,7 +266,7 @@ class Runner:
             return result, ""
         if self.sequence is not None:
             self.sequence.took(entry["item"], _monotonic() - began)
-            if not self.has_exited:
+            if not has_exited:
                 self.judge_order(entry, item, result, collided, _monotonic() - began)
         doubtful = "doubtful" in result
         if note:
