@@ -250,7 +250,11 @@ impl Disk for RealDisk {
         let mut entries = Vec::new();
         for entry in fs::read_dir(dir).map_err(failed)? {
             let entry = entry.map_err(failed)?;
-            let metadata = entry.metadata().map_err(failed)?;
+            let metadata = match entry.metadata() {
+                // Another thread has renamed or removed the file since its name was read.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                metadata => metadata.map_err(failed)?,
+            };
             if metadata.is_file() {
                 entries.push(DiskEntry { name: entry.file_name(), bytes: metadata.len() });
             }
@@ -271,5 +275,28 @@ impl Disk for RealDisk {
     fn free_space_bytes(&self, dir: &Path) -> io::Result<u64> {
         let stat = rustix::fs::statvfs(dir).map_err(|e| with_path("stat", dir, &e.into()))?;
         Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn list_survives_renames_beside_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let (temporary, vote) = (dir.path().join("vote.tmp"), dir.path().join("vote"));
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| {
+                for _ in 0..5_000 {
+                    fs::write(&temporary, "").unwrap();
+                    fs::rename(&temporary, &vote).unwrap();
+                }
+            });
+            while !writer.is_finished() {
+                RealDisk.list(dir.path()).unwrap();
+            }
+        });
+        assert_eq!(RealDisk.list(dir.path()).unwrap(), [DiskEntry { name: "vote".into(), bytes: 0 }]);
     }
 }
