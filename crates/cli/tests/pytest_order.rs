@@ -230,3 +230,55 @@ def test_overwrites(number):
     let Some(suite) = Suite::new(&[("store.py", store), ("test_a.py", first), ("test_b.py", second)]) else { return };
     suite.muster(&["--slots", "2", "--group-by", "file"]).exits(0).says("16 selected = 16 passed");
 }
+
+/// The first test waits for all others. So the other slot must go back, and take the tests that the first one was given.
+const GOING_BACK: &str = "\
+import os, time, pytest
+
+@pytest.mark.parametrize('number', range(24))
+def test_step(number):
+    with open('ran', 'a') as file: file.write(f'{os.getpid()} {number:02}\\n')
+    while number == 0 and len(open('ran').readlines()) < 24: time.sleep(0.01)
+";
+
+#[test]
+fn earlier_tests_get_a_new_process() {
+    let Some(suite) = Suite::new(&[("test_a.py", GOING_BACK)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(0).says("24 selected = 24 passed");
+    let ran = suite.sandbox.lines("ran");
+    let mut last = std::collections::BTreeMap::new();
+    for (process, number) in ran.iter().filter_map(|line| line.split_once(' ')) {
+        assert!(last.insert(process, number) < Some(number), "{ran:?}");
+    }
+}
+
+#[test]
+fn session_teardown_runs_once_for_each_slot() {
+    let conftest = "\
+import pytest
+
+@pytest.fixture(scope='session', autouse=True)
+def server():
+    yield
+    with open('stopped', 'a') as file: file.write('server\\n')
+";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", GOING_BACK)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(0).says("24 selected = 24 passed");
+    assert_eq!(suite.sandbox.lines("stopped").len(), 2);
+}
+
+/// The two tests can only end together. They follow quick tests, so one runner usually gets both.
+#[test]
+fn long_test_holds_up_no_other() {
+    let text = "\
+import os, time, pytest
+
+@pytest.mark.parametrize('number', range(60))
+def test_step(number):
+    if number in (10, 11):
+        open(f'begun{number}', 'w').close()
+        while not os.path.exists(f'begun{21 - number}'): time.sleep(0.01)
+";
+    let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(0).says("60 selected = 60 passed");
+}

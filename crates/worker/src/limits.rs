@@ -116,6 +116,14 @@ pub(crate) const STRETCH_TESTS_MAX: usize = 64;
 pub(crate) const STRETCH_UNKNOWN_TESTS_MAX: usize = 8;
 /// A runner gets more tests when it has only this number left.
 pub(crate) const STRETCH_LOW: usize = 1;
+/// A part of a suite that lies behind a runner must be this many times as large as one ahead, to be taken over first.
+pub(crate) const STRETCH_AHEAD_FACTOR: u64 = 4;
+/// The runner that takes over the end of the list gets half of the work, and one of this many parts more.
+pub(crate) const STRETCH_LEAD_PARTS: u64 = 16;
+/// Time that a test may hold up those behind it in its runner, if another slot could run them.
+pub(crate) const RECALL_MS: u64 = 30;
+/// Number of runners of a suite for each slot, after which one is replaced only if it is [`SUITE_TURN_MS`] old.
+pub(crate) const QUICK_RENEWALS_PER_SLOT: usize = 8;
 /// Time that tests wait for their run to be cancelled after the framework has ended its session. After that they are
 /// run.
 pub(crate) const SESSION_OVER_MS: u64 = 1_000;

@@ -31,6 +31,7 @@ run: tests may have changed either.
     sequence.py     whether tests ran in the order of the listing
     durations.py    ... and how long the earlier ones take
     following.py    the next test, while it is not known
+    setups.py       whether a new process can replace a runner
     again.py        tests that plugins run again
     elsewhere.py    tests whose fixture only another runner can have
     outcome.py      from pytest's reports to one result

@@ -36,13 +36,13 @@ class Idle:
         if name == "FixtureDef.execute.<locals>.<lambda>":
             return self._nobody_is_told
         if name == "FixtureDef.finish":
-            return self._gives_nothing_back(getattr(function, "__self__", None))
+            return self.gives_nothing_back(getattr(function, "__self__", None))
         if name.endswith("_schedule_finalizers.<locals>.<lambda>"):
             cells = (cell.cell_contents for cell in function.__closure__ or ())
-            return self._gives_nothing_back(next((at for at in cells if isinstance(at, _definition)), None))
+            return self.gives_nothing_back(next((at for at in cells if isinstance(at, _definition)), None))
         return False
 
-    def _gives_nothing_back(self, owner):
+    def gives_nothing_back(self, owner):
         finalizers = getattr(owner, "_finalizers", None)
         if not isinstance(finalizers, list):
             return False

@@ -37,6 +37,10 @@ BEFORE_S = 60
 BEFORE_ONE_S = 240
 # How long the setup of a fixture may go on when a thread of it could not have its port, since another runner has it.
 TAKEN_S = 1.0
+# A runner whose start and session fixtures took longer than this is not replaced by a new process.
+SETUPS_REPEATED_S = 0.5
+# The keeper recalls tests only behind one that takes longer than this.
+RECALL_S = 0.02
 # How long threads that a library ends before a fork may take.
 THREADS_END_MS = 500
 # How long processes and threads that tests left running may take to end by themselves, and then when they are told to.

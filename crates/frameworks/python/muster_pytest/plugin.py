@@ -2,6 +2,7 @@
 
 import os
 import sys
+from time import monotonic as _monotonic
 
 import pytest
 
@@ -211,11 +212,14 @@ class Plugin:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_fixture_setup(self, fixturedef):
+        began = _monotonic()
         if self.runner is not None and self.runner.has_others and elsewhere.may_wait(fixturedef):
             with elsewhere.Waiting():
                 yield
         else:
             yield
+        if self.runner is not None and fixturedef.scope == "session":
+            self.runner.setups.add(_monotonic() - began, fixturedef)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self):

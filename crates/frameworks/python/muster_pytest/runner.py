@@ -20,6 +20,7 @@ from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_someth
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
 from muster_pytest.sequence import Sequence
+from muster_pytest.setups import Setups
 
 _usage, _self, _children = resource.getrusage, resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN
 _exit, _environ, _monotonic = os._exit, os.environ, time.monotonic
@@ -82,6 +83,8 @@ class Runner:
         # Another runner may have what cannot be had here.
         self.has_others = False
         self.reports = []
+        # Its start was sent, and the keeper may still recall it.
+        self.announced = False
         self.ending = False
         self.decision = None
         # It has failed, and a plugin may run it again before it is over.
@@ -95,6 +98,7 @@ class Runner:
         self.confirmed = reordered.remembered(self.config, reordered.CONFIRMED)
         self.overwrites = Overwrites(context.directory)
         self.idle = Idle(session.config)
+        self.setups = Setups(self.idle)
         self.words = self.captured = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
@@ -150,11 +154,28 @@ class Runner:
         elif kind == "drained":
             self.wanting = False
             self.drained = True
+        elif kind == "recall":
+            self.drop_given()
         elif kind == "stop":
             self.stopping = True
         else:
             raise ValueError(f"the keeper sent a {kind!r}, which is not known")
         return True
+
+    def hear_all(self) -> None:
+        while self.hear(0):
+            pass
+
+    def drop_given(self) -> None:
+        """Other runners may get the tests that have not begun here."""
+        self.given.clear()
+        self.drained = False
+        self.connection.send({"type": "recalled", "token": self.token if self.announced else None})
+        if self.announced:
+            self.announced, self.token = False, None
+        elif self.item is not None:
+            # Its teardown has left what the next of them needs.
+            self.decision, self.undecided = None, True
 
     # The loop.
 
@@ -198,6 +219,11 @@ class Runner:
         if entry.get("traceparent"):
             _environ["TRACEPARENT"] = entry["traceparent"]
         self.connection.flush()
+        self.announced = True
+        self.hear_all()
+        if not self.announced:
+            return
+        self.announced = False
         self.item = test
         self.journal.begin(entry["item"])
         if test is None or isinstance(test, Stand):
@@ -214,6 +240,8 @@ class Runner:
         result["sys_us"] = max(0, int((ended[1] - began[1]) * 1_000_000))
         result["memory_peak_kib"] = ended[2] >> _peak_shift
         result["output_bytes"] = size
+        if self.setups.keep_process():
+            result["keep_process"] = True
         if lost:
             result["output_lost"] = True
         capture.flush()
@@ -253,6 +281,8 @@ class Runner:
         began = _monotonic()
         try:
             self.config.hook.pytest_runtest_protocol(item=item, nextitem=self.next_item(item))
+            if _monotonic() - began > limits.RECALL_S:
+                self.hear_all()
         except self.endings as ending:
             note = self.cut_short(item, ending)
             if isinstance(ending, pytest.exit.Exception):

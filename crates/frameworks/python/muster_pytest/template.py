@@ -2,13 +2,14 @@
 
 import copy
 import os
+import time
 
 from muster_pytest import child, environment, forking, journal, terminal
 from muster_pytest.replay import Replay
 from muster_pytest.runner import Runner, broken
 from muster_pytest.whole import WholeSession
 
-_exit = os._exit
+_exit, _monotonic = os._exit, time.monotonic
 # Exit code: tests have failed, but a plugin has set pytest's exit status to 0.
 FORGIVEN = 86
 
@@ -68,6 +69,7 @@ class Template:
         return runner
 
     def fork(self, message):
+        began = _monotonic()
         context = self.place(message)
         workerinput = child.worker_input(self.session.config, context)
         try:
@@ -82,6 +84,7 @@ class Template:
             kept = journal.Journal(self.session.config, context.directory, context.id)
             runner = Runner(self.session, context, self.tests, kept)
             runner.guard(child.become_runner(self.session, context, workerinput))
+            runner.setups.add(_monotonic() - began)
             runner.connect()
         except Exception:
             broken("the forked process cannot become a runner")

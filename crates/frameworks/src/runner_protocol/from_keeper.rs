@@ -20,6 +20,8 @@ pub enum KeeperMessage {
     Run(Batch),
     /// Tells a runner that there is no further test for now.
     Drained {},
+    /// Takes back the tests that a runner has not begun.
+    Recall {},
     /// Tells a runner to exit.
     Stop {},
 }

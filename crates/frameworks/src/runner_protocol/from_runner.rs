@@ -39,6 +39,12 @@ pub enum RunnerMessage {
         /// Token of its lease.
         token: u64,
     },
+    /// A runner has dropped the tests that it had not begun.
+    Recalled {
+        /// One of them whose start it had already announced.
+        #[serde(default)]
+        token: Option<u64>,
+    },
     /// A test has ended.
     Result(Box<TestResult>),
 }
@@ -123,6 +129,9 @@ pub struct TestResult {
     /// The failure of the doubtful test may end the run, so later tests wait for its check.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_stop: bool,
+    /// The runner has set up something for its session that a new process should not set up again.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub keep_process: bool,
     /// How the program of a suspect test ended, if nothing outside has ended it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub crash: String,

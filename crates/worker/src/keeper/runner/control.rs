@@ -23,17 +23,18 @@ impl Keeper {
             let over = runner.session_over_ms.filter(|_| left).map(|since_ms| since_ms + SESSION_OVER_MS);
             let answer = hold.into_iter().chain(stay).chain(runner.gathers.until_ms()).chain(over);
             let answer = answer.filter(move |_| answers);
-            runner.expected_until_ms.into_iter().chain(answer)
+            runner.expected_until_ms.into_iter().chain(self.recall_due_ms(runner)).chain(answer)
         })
     }
 
-    /// Handles runners that have not connected in time.
+    /// Handles runners that have not connected in time, or that hold up tests.
     pub(in crate::keeper) fn enforce_runners(&mut self, now: Now) -> io::Result<()> {
         for slot in 0..self.slots.len() {
             let Some(runner) = &self.slots[slot].runner else { continue };
             if runner.expected_until_ms.is_some_and(|until| until <= now.monotonic_ms) {
                 self.runner_never_came(slot, "it did not connect in time")?;
             }
+            self.recall(slot, now)?;
         }
         Ok(())
     }

@@ -30,7 +30,7 @@ impl Keeper {
         both.is_some_and(|shares| shares == (true, true) || file_of(one) == file_of(other))
     }
 
-    fn runners_of(&self, run: u64) -> impl Iterator<Item = &Runner> {
+    pub(super) fn runners_of(&self, run: u64) -> impl Iterator<Item = &Runner> {
         self.slots.iter().filter_map(|slot| slot.runner.as_ref()).filter(move |runner| runner.run == run)
     }
 

@@ -176,7 +176,7 @@ impl Keeper {
         let until_ms = runner.stay.until_ms().unwrap_or(since + RUNNER_HOLD_MS_MAX);
         let long = until_ms <= now.monotonic_ms;
         if last || long || self.runners.drained.contains(&runner.run) || self.finishing {
-            (runner.wants, runner.holds_since_ms) = (false, None);
+            (runner.wants, runner.holds_since_ms, runner.told_drained) = (false, None, true);
             if !hub.tell(runner.id, &KeeperMessage::Drained {}) {
                 self.runner_is_lost(slot, now);
             }
@@ -221,6 +221,7 @@ impl Keeper {
     /// Makes a runner for the suite of a run.
     pub(in super::super) fn make_suite_runner(&mut self, slot: usize, run: u64, now: Now) -> io::Result<()> {
         let needs = Needs { slots: 1, gpus: 0 };
+        self.runners.suites.count_runner(run);
         self.make_runner_for(slot, Purpose { run, needs, group: None, alone: None }, now)
     }
 
@@ -252,6 +253,8 @@ impl Keeper {
             at: None,
             since_ms: now.monotonic_ms,
             told_drained: false,
+            recalled: false,
+            keeps_process: origin != Origin::Forked,
             session_over_ms: None,
             claims: group.into_iter().collect(),
             stay: Stay::default(),

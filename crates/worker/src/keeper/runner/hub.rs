@@ -124,6 +124,11 @@ impl Hub {
         connection.flush() && connection.open
     }
 
+    /// Returns true if the process can read all messages that were sent to it.
+    pub(super) fn has_sent_all(&self, id: u64) -> bool {
+        self.connections.iter().all(|connection| connection.id != Some(id) || connection.unsent.is_empty())
+    }
+
     /// Forgets a process that has exited.
     pub(super) fn forget(&mut self, id: u64) {
         self.connections.retain(|connection| connection.id != Some(id));

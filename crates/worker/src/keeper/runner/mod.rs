@@ -12,6 +12,7 @@ mod feed;
 mod hub;
 mod pick;
 mod process;
+mod recall;
 mod stretch;
 mod suite;
 mod suspects;

@@ -108,6 +108,10 @@ pub(crate) struct Runner {
     pub(super) since_ms: u64,
     /// True if the runner was told that no tests follow the ones it has.
     pub(super) told_drained: bool,
+    /// True if the runner was told to give back the tests that it has not begun, and has not answered yet.
+    pub(super) recalled: bool,
+    /// True if a new process could not replace the runner cheaply.
+    pub(super) keeps_process: bool,
     /// Time when the framework ended its session. The runner executes no more tests after that.
     pub(super) session_over_ms: Option<u64>,
     /// Groups that are pinned to this runner: it was created for them, or has had tests of them.

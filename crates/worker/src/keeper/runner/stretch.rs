@@ -3,7 +3,7 @@
 //! A runner executes the suite in the listed order, as the framework itself does. A runner that is new, or that reaches
 //! tests another runner has begun, takes over part of the largest remaining stretch. The part is chosen so that both
 //! runners finish at the same time. So no runner waits, there are few cuts, and a test that takes longer than a fair
-//! share begins a part.
+//! share begins a part. Going back in the list costs a new process, so parts that lie ahead are preferred.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -11,7 +11,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::Start;
 
-use crate::limits::{STRETCH_CUT_US, STRETCH_TESTS_MAX, STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US};
+use crate::limits::{
+    STRETCH_AHEAD_FACTOR, STRETCH_CUT_US, STRETCH_LEAD_PARTS, STRETCH_TESTS_MAX, STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US,
+};
 
 /// Tests of a suite that no runner has yet, by their position in the listing. Tests of a group that stays whole follow
 /// each other.
@@ -51,7 +53,7 @@ impl Pace {
 /// Returns the positions of the next tests for a runner that stands at `own`. `others` are the other runners of the
 /// suite.
 pub(super) fn next(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Vec<u64> {
-    let from = going_on(waiting, own, others).or_else(|| taking_over(waiting, others, pace));
+    let from = going_on(waiting, own, others).or_else(|| taking_over(waiting, own, others, pace));
     from.map_or_else(Vec::new, |from| batch(waiting, from, others, pace))
 }
 
@@ -78,9 +80,12 @@ struct Gap<'a> {
 }
 
 /// Returns the first test of the best part of a gap to take over.
-fn taking_over(waiting: &Waiting, others: &[Stand], pace: Pace) -> Option<u64> {
-    let cuts = gaps(waiting, others).into_iter().filter_map(|gap| gap.cut(pace));
-    cuts.max_by_key(|(us, from)| (*us, u64::MAX - from)).map(|(_, from)| from)
+fn taking_over(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Option<u64> {
+    let last = others.iter().filter_map(|other| other.at).max();
+    let cut = |gap: Gap<'_>| gap.cut(pace, gap.owner.is_some_and(|owner| owner.at == last));
+    let worth = |us: u64, from: u64| if Some(from) > own.at { us * STRETCH_AHEAD_FACTOR } else { us };
+    let cuts = gaps(waiting, others).into_iter().filter_map(cut);
+    cuts.max_by_key(|(us, from)| (worth(*us, *from), u64::MAX - from)).map(|(_, from)| from)
 }
 
 fn gaps<'a>(waiting: &'a Waiting, others: &[Stand]) -> Vec<Gap<'a>> {
@@ -107,10 +112,13 @@ impl Gap<'_> {
     /// Returns the amount of work to take over, and the place to begin. It is all work if no other runner comes to it,
     /// otherwise so much that both runners have equal work. A cut between two files is better than one between two
     /// groups. A cut between two tests is the last choice.
-    fn cut(&self, pace: Pace) -> Option<(u64, u64)> {
+    fn cut(&self, pace: Pace, is_last: bool) -> Option<(u64, u64)> {
         let all_us: u64 = self.tests.iter().map(|(_, start)| pace.of(start)).sum();
         let Some(owner) = self.owner else { return Some((all_us.max(1), self.tests.first()?.0)) };
-        let keeps_us = (all_us + owner.busy_us) / 2;
+        let lead_us = (all_us + owner.busy_us) / STRETCH_LEAD_PARTS;
+        // The runner at the end of the list should finish last, because it can only go back.
+        let can_balance_later = is_last && self.tests.iter().all(|(_, start)| pace.of(start) <= lead_us);
+        let keeps_us = (all_us + owner.busy_us) / 2 - if can_balance_later { lead_us } else { 0 };
         // The owner of the gap is usually in the file of the next test.
         let mut file = self.tests.first().map(|(_, start)| file_of(start));
         let (mut before_us, mut group) = (owner.busy_us, owner.group);
@@ -183,8 +191,8 @@ mod tests {
     }
 
     #[test]
-    fn second_runner_starts_in_the_middle() {
-        assert_eq!(first(&even(100, |_| 0), Stand::default(), &[at(0, 0)]), Some(50));
+    fn second_runner_starts_near_the_middle() {
+        assert_eq!(first(&even(100, |_| 0), Stand::default(), &[at(0, 0)]), Some(44));
         let long_last = suite(&[(0, 1_000, 0), (1, 1_000, 0), (2, 1_000, 0), (3, 90_000, 0)]);
         assert_eq!(first(&long_last, Stand::default(), &[at(0, 0)]), Some(3));
     }
@@ -193,7 +201,17 @@ mod tests {
     fn runner_takes_over_the_larger_part() {
         let mut waiting = even(100, |_| 0);
         waiting.retain(|index, _| (60..100).contains(index));
-        assert_eq!(first(&waiting, at(49, 0), &[at(59, 0)]), Some(80));
+        assert_eq!(first(&waiting, at(49, 0), &[at(59, 0)]), Some(77));
+    }
+
+    #[test]
+    fn runner_goes_back_only_for_much_more_work() {
+        let others = [at(0, 0), at(89, 0)];
+        let mut waiting = even(100, |_| 0);
+        waiting.retain(|index, _| !(60..90).contains(index) && *index > 0);
+        assert_eq!(first(&waiting, at(70, 0), &others), Some(30));
+        waiting.retain(|index, _| !(20..60).contains(index));
+        assert_eq!(first(&waiting, at(70, 0), &others), Some(95));
     }
 
     #[test]
@@ -205,7 +223,7 @@ mod tests {
     #[test]
     fn cheap_cut_falls_between_groups() {
         assert_eq!(first(&even(100, |index| 1 + u32::from(index >= 45)), Stand::default(), &[at(0, 0)]), Some(45));
-        assert_eq!(first(&even(100, |_| 1), Stand::default(), &[at(0, 0)]), Some(50), "one that is large is divided");
+        assert_eq!(first(&even(100, |_| 1), Stand::default(), &[at(0, 0)]), Some(44), "one that is large is divided");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
 use super::process::{Current, Runner, Stage, Template};
 use super::stretch::{self, Pace, Stand, Waiting};
-use crate::limits::{SESSION_OVER_MS, STRETCH_LOW, SUITE_TURN_MS};
+use crate::limits::{QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LOW, SUITE_TURN_MS};
 
 /// Needs of a test that any runner of its suite can execute.
 pub(super) const ORDINARY: Needs = Needs { slots: 1, gpus: 0 };
@@ -29,6 +29,8 @@ struct Suite {
     one_runner: bool,
     /// First index of each group that stays whole.
     begins: BTreeMap<u32, u32>,
+    /// Number of runners that were made for the suite.
+    runners: usize,
 }
 
 impl Suite {
@@ -49,13 +51,10 @@ pub(in super::super) struct Suites {
 }
 
 impl Suites {
-    /// Adds a waiting test. `whole` is true if its group is never divided.
-    fn add(&mut self, start: Start, whole: bool) {
+    fn add(&mut self, start: Start, place: u64) {
         let run = start.task.unwrap_or_default().run;
-        let suite = self.known.entry(run).or_default();
-        let place = suite.place(&start, whole);
         self.places.insert(start.token, (run, place));
-        suite.waiting.insert(place, start);
+        self.known.entry(run).or_default().waiting.insert(place, start);
     }
 
     pub(in super::super) fn take(&mut self, token: u64) -> Option<Start> {
@@ -100,6 +99,10 @@ impl Suites {
         self.known.entry(run).or_default().one_runner = true;
     }
 
+    pub(super) fn count_runner(&mut self, run: u64) {
+        self.known.entry(run).or_default().runners += 1;
+    }
+
     /// Records the duration of a test of the run.
     pub(super) fn observe(&mut self, run: u64, wall_us: u64) {
         let Some(suite) = self.known.get_mut(&run) else { return };
@@ -122,12 +125,17 @@ impl Keeper {
         }
     }
 
+    pub(super) fn wait_in_suite(&mut self, start: Start) {
+        let place = self.place_in_suite(&start);
+        self.runners.suites.add(start, place);
+    }
+
     /// If a single process runs the whole suite, the tests keep the listed order. If there are several, the tests of a
     /// group that stays whole follow each other.
-    pub(super) fn wait_in_suite(&mut self, start: Start) {
+    pub(super) fn place_in_suite(&mut self, start: &Start) -> u64 {
         let run = start.task.unwrap_or_default().run;
         let whole = !self.is_whole(run) && self.stays_whole(run, start.group);
-        self.runners.suites.add(start, whole);
+        self.runners.suites.known.entry(run).or_default().place(start, whole)
     }
 
     /// Places the waiting tests again, now that the number of processes for the suite is known.
@@ -175,7 +183,7 @@ impl Keeper {
             return true;
         }
         let low = runner.takes > 1 && !runner.current.is_empty() && runner.fed.len() <= STRETCH_LOW;
-        if !(runner.wants || low) {
+        if runner.recalled || !(runner.wants || (low && !self.would_hold_up(runner, now))) {
             return true;
         }
         let takes = runner.takes as usize;
@@ -184,6 +192,13 @@ impl Keeper {
         next.truncate(takes);
         if next.is_empty() {
             self.nothing_of_suite(slot, now, yields);
+            return true;
+        }
+        if next.first().copied() <= runner.at && self.can_be_replaced(runner, now) {
+            // What later tests have left in this process must not reach earlier ones.
+            if runner.wants {
+                self.nothing_of_suite(slot, now, true);
+            }
             return true;
         }
         let Some(suite) = self.runners.suites.known.get_mut(&run) else { return true };
@@ -196,6 +211,27 @@ impl Keeper {
             runner.at = next.last().copied();
         }
         true
+    }
+
+    /// Returns true if so few tests wait that a slot may soon be without one.
+    pub(super) fn is_near_the_end(&self, run: u64) -> bool {
+        self.runners.suites.waiting_of(run) <= 2 * self.slots.len()
+    }
+
+    /// Returns true if more tests for this busy runner would wait while another slot could run them.
+    fn would_hold_up(&self, runner: &Runner, now: Now) -> bool {
+        self.is_near_the_end(runner.run)
+            && stand(runner, self.pace(runner.run), now).busy_us > RECALL_MS * 1_000
+            && !self.is_whole(runner.run)
+    }
+
+    /// Returns true if a new process may take the runner's slot. Leases may come one by one and in any order, so not
+    /// each of them gets one.
+    fn can_be_replaced(&self, runner: &Runner, now: Now) -> bool {
+        let Some(suite) = self.runners.suites.known.get(&runner.run) else { return false };
+        let is_rare = suite.runners <= QUICK_RENEWALS_PER_SLOT * self.slots.len()
+            || runner.since_ms + SUITE_TURN_MS <= now.monotonic_ms;
+        is_rare && !runner.keeps_process && !suite.one_runner
     }
 
     fn next_of_suite(&self, slot: usize, now: Now) -> Vec<u64> {
@@ -331,7 +367,7 @@ impl Keeper {
     }
 
     /// Returns true if the process that loaded the suite runs all of it.
-    fn is_whole(&self, run: u64) -> bool {
+    pub(super) fn is_whole(&self, run: u64) -> bool {
         let context = self.contexts.get(&run).and_then(Option::as_ref);
         let template = context.and_then(|context| self.runners.templates.get(&context.told().run_id));
         template.is_some_and(Template::is_whole)

@@ -72,6 +72,7 @@ impl Keeper {
             Some(RunnerMessage::Hello(hello)) => return self.runner_came(slot, now, &hello),
             Some(RunnerMessage::Want { items }) => self.runner_wants(slot, now, items),
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
+            Some(RunnerMessage::Recalled { token }) => return self.runner_gave_back(slot, token),
             Some(RunnerMessage::Result(result)) if result.outcome == Outcome::Elsewhere => {
                 return self.belongs_elsewhere(slot, now, &result);
             }
@@ -114,7 +115,7 @@ impl Keeper {
         }
         let Some(runner) = &mut place.runner else { return Ok(()) };
         runner.expected_until_ms = None;
-        runner.wants = false;
+        (runner.wants, runner.recalled) = (false, false);
         // Tests that were sent on a closed connection may not have arrived. One of them stays reserved for this runner.
         if runner.reserved.is_none() {
             runner.reserved = runner.fed.pop_front();
@@ -140,6 +141,10 @@ impl Keeper {
         let slot = &mut self.slots[slot_number];
         let (Some(runner), Some(process)) = (&mut slot.runner, &mut slot.attempt) else { return Ok(()) };
         let Some(start) = runner.take_fed(token) else {
+            if runner.recalled {
+                // The runner reads the recall next, and does not begin the test.
+                return Ok(());
+            }
             self.runner_is_confused(slot_number, now, &format!("the start of test {token}, which it was not given"));
             return Ok(());
         };
@@ -162,6 +167,7 @@ impl Keeper {
         let slot = &mut self.slots[slot_number];
         let current = slot.runner.as_mut().and_then(|runner| {
             runner.holds_since_ms = None;
+            runner.keeps_process |= result.keep_process;
             runner.take_current(result.token)
         });
         let current = match (current, &mut slot.runner) {
@@ -253,7 +259,7 @@ impl Keeper {
         self.wait_again(runner.fed.drain(..).chain(runner.reserved.take()).collect())
     }
 
-    fn wait_again(&mut self, unstarted: Vec<Start>) -> io::Result<()> {
+    pub(super) fn wait_again(&mut self, unstarted: Vec<Start>) -> io::Result<()> {
         for start in unstarted.into_iter().rev() {
             if self.runners.revoked.remove(&start.token) {
                 self.link.push(keeper_event::Kind::Exited(not_started(&start)))?;

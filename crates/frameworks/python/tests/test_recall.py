@@ -1,0 +1,61 @@
+"""Tests that the keeper takes back before they begin, and runners that it must not replace."""
+
+import json
+import struct
+
+import pytest
+
+WAITING = """
+import os, time, pytest
+@pytest.fixture(scope="module")
+def shared():
+    yield
+    raise RuntimeError("shared broke")
+def test_long(shared):
+    open("begun", "w").close()
+    time.sleep(0.03)
+    while not os.path.exists("recalled"): time.sleep(0.01)
+def test_next(shared): open("ran", "w").close()
+"""
+
+
+def test_teardown_belongs_to_the_last_test_that_stays(suite, keeper):
+    root = suite(test_a=WAITING)
+    keeper.load()
+    runner = keeper.fork()
+    runner.until("want")
+    runner.give("test_a.py::test_long", "test_a.py::test_next")
+    runner.until("start")
+    while not (root / "begun").exists():
+        assert runner.channel.silent(0.01)
+    runner.channel.send("recall")
+    (root / "recalled").touch()
+    assert runner.next() == {"type": "recalled", "token": None}
+    assert runner.next()["type"] == "want"
+    runner.channel.send("drained")
+    assert runner.until("result")["message"] == "error at teardown: RuntimeError: shared broke"
+    assert not (root / "ran").exists()
+
+
+def test_announced_test_does_not_begin_after_a_recall(suite, keeper):
+    root = suite(test_a=WAITING)
+    keeper.load()
+    runner = keeper.fork()
+    runner.until("want")
+    token = keeper.next_token("test_a.py::test_next")
+    messages = [{"type": "run", "items": [{"token": token, "item": "test_a.py::test_next"}]}, {"type": "recall"}]
+    bodies = [json.dumps(message).encode() for message in messages]
+    runner.channel.connection.sendall(b"".join(struct.pack(">I", len(body)) + body for body in bodies))
+    assert [runner.next(), runner.next()] == [{"type": "start", "token": token}, {"type": "recalled", "token": token}]
+    assert runner.next()["type"] == "want"
+    assert not (root / "ran").exists()
+
+
+@pytest.mark.parametrize(
+    ("body", "is_kept"),
+    [("return 1", False), ("yield", True), ("request.addfinalizer(print)", True), ("time.sleep(0.6)", True)],
+)
+def test_session_fixture_may_keep_the_process(suite, keeper, body, is_kept):
+    suite(test_a=f"import time, pytest\n@pytest.fixture(scope='session')\ndef one(request): {body}\ndef test_a(one, tmp_path): pass\n")
+    keeper.load()
+    assert keeper.fork().run("test_a.py::test_a")[0].get("keep_process", False) == is_kept

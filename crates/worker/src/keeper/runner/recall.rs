@@ -1,0 +1,70 @@
+//! Takes tests back from a runner that is busy with a long one, so that other slots can run them.
+//!
+//! The runner reads its messages after it has sent a `start`, and before it begins that test. The keeper reads after it
+//! has sent `recall`. So at least one of them sees the other's message, and no test runs twice.
+
+use std::io;
+
+use muster_frameworks::runner_protocol::KeeperMessage;
+
+use super::super::state::{Keeper, Now, Slot};
+use super::process::Runner;
+use crate::limits::RECALL_MS;
+
+impl Keeper {
+    /// Returns the time at which the runner loses the tests that it has not begun; `None` if it keeps them.
+    pub(super) fn recall_due_ms(&self, runner: &Runner) -> Option<u64> {
+        let current = runner.current.first()?;
+        if runner.at.is_none() || runner.fed.is_empty() || runner.recalled || runner.wants || runner.stopping {
+            return None;
+        }
+        let is_idle = |slot: &Slot| slot.is_free() || slot.runner.as_ref().is_some_and(Runner::is_free);
+        // It would set up the fixtures of its session a second time.
+        let has_torn_down = |other: &Runner| other.id != runner.id && other.keeps_process && other.told_drained;
+        let helps = (self.is_near_the_end(runner.run) || self.slots.iter().any(is_idle))
+            && !self.is_whole(runner.run)
+            && !self.runners_of(runner.run).any(has_torn_down);
+        helps.then_some(current.started_us / 1_000 + RECALL_MS)
+    }
+
+    /// Recalls the tests of the slot's runner, if that is due.
+    pub(super) fn recall(&mut self, slot: usize, now: Now) -> io::Result<()> {
+        let due_ms = self.slots[slot].runner.as_ref().and_then(|runner| self.recall_due_ms(runner));
+        if due_ms.is_none_or(|due_ms| now.monotonic_ms < due_ms) {
+            return Ok(());
+        }
+        let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return Ok(()) };
+        (runner.recalled, runner.told_drained) = (true, false);
+        if !(hub.tell(runner.id, &KeeperMessage::Recall {}) && hub.has_sent_all(runner.id)) {
+            // The tests come back when the runner answers, connects again or ends.
+            return Ok(());
+        }
+        self.receive_from_runners(now)?;
+        self.take_back(slot)
+    }
+
+    /// Handles the answer to a recall. `token` is a test that the runner had announced, and has not begun.
+    pub(super) fn runner_gave_back(&mut self, slot: usize, token: Option<u64>) -> io::Result<()> {
+        self.take_back(slot)?;
+        let Slot { runner: Some(runner), attempt, .. } = &mut self.slots[slot] else { return Ok(()) };
+        runner.recalled = false;
+        if let Some(current) = token.and_then(|token| runner.take_current(token)) {
+            self.runners.revoked.extend(token.filter(|_| current.revoked));
+            // It may belong to a group that this runner has begun.
+            runner.reserved = Some(current.start);
+            attempt.iter_mut().for_each(|process| process.unlimit());
+        }
+        Ok(())
+    }
+
+    /// Lets the recalled tests wait again. Their runner then stands before the first of them.
+    fn take_back(&mut self, slot: usize) -> io::Result<()> {
+        let Some(runner) = self.slots[slot].runner.as_mut().filter(|runner| runner.recalled) else { return Ok(()) };
+        let Some(first) = runner.fed.front().cloned() else { return Ok(()) };
+        runner.group = runner.current.first().map_or(first.group, |current| current.start.group);
+        let unstarted = runner.fed.drain(..).collect();
+        let place = self.place_in_suite(&first);
+        self.slots[slot].runner.iter_mut().for_each(|runner| runner.at = Some(place.saturating_sub(1)));
+        self.wait_again(unstarted)
+    }
+}
