@@ -3,9 +3,10 @@
 
     tools/bench/pytest_groupings.py [--muster PATH] [--rounds 2] [--tests 600] [--work DIR] [SUITE ...]
 
-The tests take no time, so two slots cannot win much; they must not lose. Exits with 1 if two slots take longer than one by more
-than SLOWER_MAX and NOISE_S, without history or with it, or if a test has not passed. What seems slower is measured a few
-times more first, since machines are shared. Needs Python with venv, and PyPI (the first time).
+Most tests take no time, so two slots cannot win much; they must not lose. Of tests that sleep, they must save half.
+Exits with 1 if they miss that by more than SLOWER_MAX and NOISE_S, without history or with it, or if a test has not passed.
+What seems slower is measured a few times more first, since machines are shared.
+Needs Python with venv, and PyPI (the first time).
 """
 
 import shutil
@@ -21,6 +22,8 @@ import suites
 
 SLOWER_MAX, NOISE_S = 1.1, 0.1
 ROUNDS_MAX = 6
+# All tests of a suite whose name begins with "slow" sleep this long together.
+SLEEP_S = 2.0
 PLAIN = "pytest"
 # Names of columns to slots, without history and with it.
 FIRST = {"1 slot": 1, "2 slots": 2}
@@ -75,6 +78,13 @@ def mixed(tests: int) -> Files:
     return {"conftest.py": WORK + for_all} | {f"test_{name}.py": WORK + text for name, text in texts.items()}
 
 
+def sleeping(before: int, after: int) -> Files:
+    """Four slow tests between quick ones."""
+    seconds = f"[0] * {before} + [{SLEEP_S / 4}] * 4 + [0] * {after}"
+    test = f"@pytest.mark.parametrize('step', list(enumerate({seconds})))\ndef test_step(step):\n    time.sleep(step[1])\n"
+    return spread(1, f"import time\n\n\n{test}")
+
+
 PARAMETRISED = fixture("module", ", params=range(5)", "request")
 SUITES: dict[str, Callable[[int], Files]] = {
     "functions": lambda tests: spread(6, functions(tests // 6)),
@@ -87,6 +97,8 @@ SUITES: dict[str, Callable[[int], Files]] = {
     "session": lambda tests: {"conftest.py": WORK + fixture("session")} | spread(6, functions(tests // 6, "shared")),
     "parametrised": lambda tests: spread(2, PARAMETRISED + functions(tests // 10, "shared")),
     "mixed": mixed,
+    "slow-alone": lambda _: sleeping(0, 0),
+    "slow-between": lambda tests: sleeping(tests // 3, tests // 3),
 }
 
 
@@ -98,7 +110,7 @@ class Bench:
         # How many tests plain pytest has run last.
         self.expected = 0
         self.python = work / "venv/bin/python"
-        self.env = common.without("PYTEST_", "PYTHON")
+        self.env = common.without("PYTEST_", "PYTHON") | {"XDG_STATE_HOME": str(work / "state")}
         if not self.python.exists():
             suites.sh([sys.executable, "-m", "venv", str(work / "venv")], work)
         suites.sh([str(self.python), "-m", "pip", "-q", "--disable-pip-version-check", "install", suites.PYTEST], work)
@@ -129,7 +141,7 @@ class Bench:
         """Runs each contender once, and keeps its shortest time."""
         took = {PLAIN: self.run(at, None)}
         for first, again in zip(FIRST, AGAIN, strict=True):
-            shutil.rmtree(at / ".muster", ignore_errors=True)
+            shutil.rmtree(self.work / "state", ignore_errors=True)
             took |= {first: self.run(at, FIRST[first]), again: self.run(at, AGAIN[again])}
         for name, wall_s in took.items():
             best[name] = min(wall_s, best.get(name, wall_s))
@@ -138,19 +150,20 @@ class Bench:
         """Prints a row. Returns whether two slots are as fast as one."""
         at = self.make(name)
         best: dict[str, float] = {}
+        saving_s = SLEEP_S / 2 if name.startswith("slow") else 0
         for done in range(max(rounds, ROUNDS_MAX)):
-            if done >= rounds and not slower(best):
+            if done >= rounds and not slower(best, saving_s):
                 break
             self.round(at, best)
         times = " | ".join(f"{best[column]:.2f} s" for column in (PLAIN, *FIRST, *AGAIN))
-        print(f"| {name} | {self.expected} | {times} | {'SLOWER' if slower(best) else 'kept'} |", flush=True)
-        return not slower(best)
+        print(f"| {name} | {self.expected} | {times} | {'SLOWER' if slower(best, saving_s) else 'kept'} |", flush=True)
+        return not slower(best, saving_s)
 
 
-def slower(best: dict[str, float]) -> bool:
-    """Whether two slots take longer than one, beyond the margin."""
+def slower(best: dict[str, float], saving_s: float) -> bool:
+    """Whether two slots take longer than one, less what they must save, beyond the margin."""
     pairs = [[best[column] for column in columns] for columns in (FIRST, AGAIN)]
-    return any(two > one * SLOWER_MAX + NOISE_S for one, two in pairs)
+    return any(two > (one - saving_s) * SLOWER_MAX + NOISE_S for one, two in pairs)
 
 
 def main() -> None:
