@@ -57,6 +57,9 @@ impl Keeper {
         self.runners.suites.observe(current.start.task.unwrap_or_default().run, wall_us);
         self.circumstances.look(&mut exited);
         let Some(runner) = &mut self.slots[slot].runner else { return exited };
+        if runner.opening.token == current.start.token {
+            runner.opening.us = wall_us;
+        }
         let (from, printed_bytes) = runner.printed(result.stdio_bytes);
         if printed_bytes > 0 && !result.stdio_other {
             let mut output = Output::of(&exited);

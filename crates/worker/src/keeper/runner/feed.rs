@@ -15,7 +15,7 @@ use super::super::needs::Needs;
 use super::super::spawn::Failure;
 use super::super::state::{Keeper, Now};
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
-use super::process::{Origin, Runner, Stage, Stay};
+use super::process::{Opening, Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
 use crate::limits::{
     RUNNER_BATCH_ITEM_BYTES_MAX, RUNNER_CONNECT_MS_MAX, RUNNER_DEATHS_IDLE_MAX, RUNNER_HOLD_MS_MAX,
@@ -251,6 +251,7 @@ impl Keeper {
             holds_since_ms: None,
             group: group.unwrap_or(0),
             at: None,
+            opening: Opening::default(),
             since_ms: now.monotonic_ms,
             told_drained: false,
             recalled: false,

@@ -104,6 +104,7 @@ pub(crate) struct Runner {
     pub(super) group: u32,
     /// Position of that test in the listing.
     pub(super) at: Option<u64>,
+    pub(super) opening: Opening,
     /// Time when the runner was made, on the monotonic clock.
     pub(super) since_ms: u64,
     /// True if the runner was told that no tests follow the ones it has.
@@ -176,6 +177,15 @@ impl Runner {
         self.stdio_told_bytes = until.unwrap_or_else(size).max(from);
         (from, self.stdio_told_bytes - from)
     }
+}
+
+/// The first test of a runner's latest group. Its time includes the setup of what the group shares.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Opening {
+    pub(super) group: u32,
+    pub(super) token: u64,
+    /// Its duration; the expected one until it has ended.
+    pub(super) us: u64,
 }
 
 /// The time that a runner stays idle because more tests of its group are on the way.

@@ -26,6 +26,8 @@ pub(super) struct Stand {
     pub(super) at: Option<u64>,
     /// Group of that test.
     pub(super) group: u32,
+    /// Duration of the first test of that group in this runner; 0 if it is unknown.
+    pub(super) opening_us: u64,
     /// Time until the runner has finished the tests that it was given.
     pub(super) busy_us: u64,
 }
@@ -121,13 +123,19 @@ impl Gap<'_> {
         let keeps_us = (all_us + owner.busy_us) / 2 - if can_balance_later { lead_us } else { 0 };
         // The owner of the gap is usually in the file of the next test.
         let mut file = self.tests.first().map(|(_, start)| file_of(start));
-        let (mut before_us, mut group) = (owner.busy_us, owner.group);
+        let (mut before_us, mut group, mut opening_us) = (owner.busy_us, owner.group, owner.opening_us);
         let mut best: Option<(u64, u64, u64)> = None;
         for (index, start) in &self.tests {
             let divides = [group > 0 && group == start.group, file == Some(file_of(start))];
             let worse_us = divides.iter().filter(|divides| **divides).count() as u64 * (all_us / 8 + STRETCH_CUT_US);
-            let off_us = before_us.abs_diff(keeps_us) + worse_us;
-            if !pace.together(group, start.group) && best.is_none_or(|(least, ..)| off_us < least) {
+            if group != start.group {
+                opening_us = pace.of(start);
+            }
+            // Another runner repeats the setup of the group. The owner may reach the test sooner than that.
+            let setup_us = if divides[0] { opening_us.saturating_sub(pace.of(start)) } else { 0 };
+            let off_us = before_us.abs_diff(keeps_us) + worse_us + setup_us;
+            let helps = setup_us <= before_us && !pace.together(group, start.group);
+            if helps && best.is_none_or(|(least, ..)| off_us < least) {
                 best = Some((off_us, all_us + owner.busy_us - before_us, *index));
             }
             (before_us, group, file) = (before_us + pace.of(start), start.group, Some(file_of(start)));
@@ -176,7 +184,7 @@ mod tests {
     }
 
     fn at(at: u64, busy_us: u64) -> Stand {
-        Stand { at: Some(at), group: 0, busy_us }
+        Stand { at: Some(at), busy_us, ..Stand::default() }
     }
 
     fn first(waiting: &Waiting, own: Stand, others: &[Stand]) -> Option<u64> {
@@ -227,6 +235,15 @@ mod tests {
     }
 
     #[test]
+    fn slow_setup_is_repeated_only_for_enough_work() {
+        let mut waiting = even(100, |_| 1);
+        waiting.remove(&0);
+        let owner = |opening_us| [Stand { group: 1, opening_us, ..at(0, 0) }];
+        assert_eq!(first(&waiting, Stand::default(), &owner(800_000)), None);
+        assert!(first(&waiting, Stand::default(), &owner(20_000)).is_some());
+    }
+
+    #[test]
     fn cheap_cut_falls_between_files() {
         let mut waiting = even(100, |_| 0);
         waiting.iter_mut().for_each(|(index, start)| start.item = format!("{}.py::t", *index >= 42));
@@ -236,14 +253,14 @@ mod tests {
     #[test]
     fn whole_groups_are_never_divided() {
         let whole = |index| WHOLE_GROUP_MIN + u32::from(index >= 90);
-        let begun = Stand { at: Some(0), group: WHOLE_GROUP_MIN, busy_us: 0 };
+        let begun = Stand { group: WHOLE_GROUP_MIN, ..at(0, 0) };
         let mut waiting = even(100, whole);
         waiting.remove(&0);
         assert_eq!(first(&waiting, Stand::default(), &[begun]), Some(90));
         waiting.retain(|index, _| *index < 90);
         assert_eq!(first(&waiting, Stand::default(), &[begun]), None);
         let pinned = Pace { groups_pinned: true, ..KNOWN };
-        let (mut waiting, begun) = (even(10, |_| 7), Stand { at: Some(0), group: 7, busy_us: 0 });
+        let (mut waiting, begun) = (even(10, |_| 7), Stand { group: 7, ..at(0, 0) });
         waiting.remove(&0);
         assert_eq!(next(&waiting, Stand::default(), &[begun], pinned), Vec::<u64>::new());
     }

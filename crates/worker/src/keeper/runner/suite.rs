@@ -391,5 +391,6 @@ fn stand(runner: &Runner, pace: Pace, now: Now) -> Stand {
         pace.of(&current.start).checked_sub(ran_us).unwrap_or(ran_us)
     };
     let busy_us = fed_us + runner.current.iter().map(left_us).sum::<u64>();
-    Stand { at: runner.at, group: runner.group, busy_us }
+    let opening_us = if runner.opening.group == runner.group { runner.opening.us } else { 0 };
+    Stand { at: runner.at, group: runner.group, opening_us, busy_us }
 }

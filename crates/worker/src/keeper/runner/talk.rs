@@ -8,7 +8,7 @@ use muster_proto::v1::{KeeperStarted, Start, StopCause, keeper_event};
 use super::super::attempt::{Attempt, not_started};
 use super::super::complain;
 use super::super::state::{Keeper, Now};
-use super::process::{Current, Origin, Runner, Stage};
+use super::process::{Current, Opening, Origin, Runner, Stage};
 use crate::limits::RUNNER_RECONNECT_MS_MAX;
 use crate::system::clock;
 use crate::system::procfs;
@@ -157,6 +157,9 @@ impl Keeper {
         }
         let until_ms = (start.timeout_ms > 0).then(|| now.monotonic_ms.saturating_add(start.timeout_ms));
         let (started_us, started_wall_ms) = (clock::monotonic_us(), clock::wall_ms());
+        if start.group != runner.opening.group {
+            runner.opening = Opening { group: start.group, token, us: start.expected_us };
+        }
         let started = KeeperStarted { token, pid: process.pid.unsigned_abs(), slot: slot_number as u32 };
         runner.current.push(Current { start, started_us, started_wall_ms, until_ms, revoked, told: None });
         limit(runner, process, now);
