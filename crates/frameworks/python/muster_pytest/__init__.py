@@ -16,6 +16,7 @@ run: tests may have changed either.
     together.py     why all tests must run in one process
     gathering.py    ... hooks that gather something for the end
     records.py      ... fixtures that write something down at the end
+    loops.py        ... or a loop over the tests that is not pytest's
 
     template.py     forks runners; at the end is their controller
     forking.py      whether forking is safe, and forking

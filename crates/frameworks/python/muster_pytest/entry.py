@@ -56,7 +56,8 @@ def run(arguments):
     if plugin.template is not None:
         code = plugin.template.exit_code(code)
     elif not plugin.listener.done:
-        plugin.listener.finish({"type": "failed", "exit_code": code, "message": why(plugin, code, arguments)})
+        failed = {"type": "failed", "exit_code": code, "message": why(plugin, code, arguments)}
+        plugin.listener.finish({**failed, "exited": True} if plugin.has_exited else failed)
     if context.role == "runner":
         code = wire.BROKEN
     capture.flush()

@@ -9,7 +9,7 @@ import uuid
 
 from muster_pytest import anew, opened
 
-_mkdtemp = tempfile.mkdtemp
+_mkdtemp, _getpid = tempfile.mkdtemp, os.getpid
 # None of these is for tests.
 PRIVATE = (
     "MUSTER_RUNNER_SOCKET",
@@ -158,6 +158,7 @@ class Watch:
 
     def watch_config(self, config):
         """Also notes who looks for `config.workerinput`."""
+        self.watch_cleanups(config)
         kind = type(config)
         if hasattr(kind, "__getattr__"):
             return
@@ -169,6 +170,19 @@ class Watch:
 
         kind.__getattr__ = missing
         self.config_class = kind
+
+    def watch_cleanups(self, config) -> None:
+        """The suite's own cleanups run only in the process that has added them. A runner would stop a server for all."""
+        add = config.add_cleanup
+
+        def add_cleanup(func) -> None:
+            if installed(sys._getframe(1).f_code.co_filename):
+                return add(func)
+            self.exits.append(func)
+            owner = _getpid()
+            return add(lambda: _getpid() == owner and func())
+
+        config.add_cleanup = add_cleanup
 
     def watch_option(self, option):
         """Also notes who asks whether tests are distributed."""

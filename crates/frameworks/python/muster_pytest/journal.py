@@ -156,6 +156,9 @@ class Journal:
     def keep_confirmed(self, failure: str) -> None:
         self.append({"confirmed": failure})
 
+    def keep_good_exit(self) -> None:
+        self.append({"exited_well": True})
+
     def keep_left(self, names: list[str]) -> None:
         if names:
             self.append({"left": names})

@@ -7,7 +7,7 @@ from time import monotonic as _monotonic
 import pytest
 
 from muster_pytest import again, anew, capture, child, elsewhere, environment, fixtures, forking, handover, journal
-from muster_pytest import garbage, measure, options, terminal, together, wire
+from muster_pytest import garbage, loops, measure, options, terminal, together, wire
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.runner import Runner
 from muster_pytest.template import Template, gone
@@ -23,6 +23,7 @@ class Plugin:
         self.listener = Listener(context.collect)
         self.watch = environment.Watch()
         self.seeded = forking.Seeded()
+        self.loops = loops.Loops()
         self.connection = None
         self.listing = None
         self.held = None
@@ -30,6 +31,8 @@ class Plugin:
         self.runner = None
         self.given = None
         self.message = ""
+        # The suite has called `pytest.exit()`.
+        self.has_exited = False
         self.finished = False
         # The process that has loaded the suite runs all of it.
         self.whole = False
@@ -128,14 +131,15 @@ class Plugin:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session):
-        self.watch.stop()
-        self.seeded.stop()
         going_on = session.config.option.continue_on_collection_errors
-        self.listing.name_tests(session.items, going_on)
         role = self.context.role
         failed = bool(self.listing.failed) and not going_on
+        looped = "" if failed or role == "collect" else self.loops.run(session, self)
+        self.watch.stop()
+        self.seeded.stop()
+        self.listing.name_tests(session.items, going_on)
         if not failed and role != "runner":
-            self.listing.one_process = together.reason(session)
+            self.listing.one_process = looped or together.reason(session)
             # One slot is exactly pytest.
             self.whole = role == "template" and bool(self.context.alone or self.listing.one_process)
         why = "" if failed or self.whole or role == "runner" else forking.reason_against(self.watch)
@@ -150,7 +154,7 @@ class Plugin:
         if role == "collect" or (role == "template" and self.context.collect and not self.listing.tests):
             return True
         try:
-            self.runner = self.become_template(session, why) if role == "template" else self.become_runner(session)
+            self.runner = self.become_template(session, why, looped) if role == "template" else self.become_runner(session)
         except wire.Gone:
             gone()
         if self.runner is not None:
@@ -178,7 +182,7 @@ class Plugin:
         message = {"type": "done", "items": tests, "problems": len(problems), "deselected": listing.deselected}
         listener.finish({**message, "fork": not (failed or why), "why": why})
 
-    def become_template(self, session, why):
+    def become_template(self, session, why, looped):
         if not self.whole:
             factory = getattr(session.config, "_tmp_path_factory", None)
             self.context.basetemp = factory.getbasetemp() if factory is not None else None
@@ -186,6 +190,7 @@ class Plugin:
         if why:
             handover.leave(session.config, self.context, [*self.listing.tests])
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
+        self.template.finished = self.loops.reports if looped else None
         return self.template.serve(why, self.whole)
 
     def become_runner(self, session):
@@ -246,7 +251,8 @@ class Plugin:
             self.runner.journal.keep_workeroutput(session.config.workeroutput)
 
     def pytest_keyboard_interrupt(self, excinfo):
-        self.message = self.message or excinfo.exconly()
+        self.has_exited = isinstance(excinfo.value, pytest.exit.Exception)
+        self.message = self.message or (f"pytest.exit: {excinfo.value}" if self.has_exited else excinfo.exconly())
 
     def pytest_internalerror(self, excinfo):
         self.message = self.message or f"error inside pytest: {excinfo.exconly()}"

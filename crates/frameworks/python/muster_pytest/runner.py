@@ -287,6 +287,8 @@ class Runner:
             note = self.cut_short(item, ending)
             if isinstance(ending, pytest.exit.Exception):
                 has_exited, self.session.shouldstop = True, note
+                if ending.returncode == 0:
+                    self.journal.keep_good_exit()
         if self.undecided:
             self.tear_down_late(item)
         result = outcome.result_of(item, self.reports, self.places)

@@ -7,7 +7,7 @@ import time
 from muster_pytest import child, environment, forking, journal, terminal
 from muster_pytest.replay import Replay
 from muster_pytest.runner import Runner, broken
-from muster_pytest.whole import WholeSession
+from muster_pytest.whole import FinishedSession, WholeSession
 
 _exit, _monotonic = os._exit, time.monotonic
 # Exit code: tests have failed, but a plugin has set pytest's exit status to 0.
@@ -23,6 +23,10 @@ class Template:
         self.seeded = seeded
         self.held = held
         self.failures_told = 0
+        # The reports of all tests, if another loop has run them.
+        self.finished = None
+        # A test has called `pytest.exit()` with the code 0.
+        self.exited_well = False
 
     def serve(self, why, whole):
         """Until `finish`; None then. In a forked process, and in one that is to run the `whole` suite: its runner."""
@@ -64,7 +68,9 @@ class Template:
         if self.held is not None:
             self.held.deaf = True
             self.session.config.pluginmanager.register(terminal.Progress(self.held, context.stdio))
-        runner = WholeSession(self.session, context, self.tests, self.connection)
+        kind = WholeSession if self.finished is None else FinishedSession
+        runner = kind(self.session, context, self.tests, self.connection)
+        runner.finished = self.finished
         self.connection.greet = runner.greet
         return runner
 
@@ -100,6 +106,7 @@ class Template:
         try:
             replay.run(self.context.directory, self.tests)
             self.failures_told = self.session.testsfailed
+            self.exited_well = any("exited_well" in record for record in replay.found)
         finally:
             if self.held is not None:
                 self.held.deaf = False
@@ -111,6 +118,7 @@ class Template:
         if self.held is not None:
             self.held.deaf = False
         self.failures_told = self.session.testsfailed
+        self.exited_well = runner.journal.exited_well
         runner.ended_by_pytest()
 
     def exit_code(self, code):
@@ -118,7 +126,7 @@ class Template:
         counted = 0 < self.session.testsfailed <= self.failures_told
         if code == FORGIVEN:
             return 1
-        if code == 0 and counted and self.context.only_worker and self.context.failures_max is not None:
+        if (self.exited_well or (code == 0 and counted)) and self.context.only_worker and self.context.failures_max is not None:
             return FORGIVEN
         # 2: an option such as --stepwise has ended the session because of them.
         return 0 if counted and (code == 1 or (code == 2 and self.session.shouldstop)) else code

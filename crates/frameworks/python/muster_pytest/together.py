@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from muster_pytest import anew, child, forking, gathering, order, records
+from muster_pytest import anew, child, forking, gathering, loops, order, records
 
 # Options of any plugin, or of the suite itself, by which expected results are written anew.
 REWRITES = re.compile(r"(^|_)(update|regen|regenerate|rewrite|overwrite|bless)(_|$)")
@@ -31,6 +31,7 @@ def reason(session: pytest.Session) -> str:
         of_options(session.config)
         or of_plugins(session)
         or of_order(session.items)
+        or loops.wrapping(session.config)
         or gathering.reason(session)
         or records.reason(session.items)
         or of_process(session)

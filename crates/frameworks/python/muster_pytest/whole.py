@@ -4,18 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from muster_pytest import capture, child
+from muster_pytest import capture, child, outcome
 from muster_pytest.runner import Runner
 
 if TYPE_CHECKING:
     import pytest
 
     from muster_pytest.environment import Context
+    from muster_pytest.loops import Reports
     from muster_pytest.wire import Connection
 
 
 class NoJournal:
     """Pytest and its plugins see every report as it is made: nothing is left to anybody."""
+
+    exited_well = False
 
     def begin(self, name: str) -> None:
         pass
@@ -25,6 +28,9 @@ class NoJournal:
 
     def keep(self, item: pytest.Item, reports: list[pytest.TestReport]) -> None:
         pass
+
+    def keep_good_exit(self) -> None:
+        self.exited_well = True
 
     def keep_warning(self, warning: object, when: str, nodeid: str, location: object) -> None:
         pass
@@ -57,3 +63,17 @@ class WholeSession(Runner):
             raise self.session.Failed(self.session.shouldfail)
         if self.session.shouldstop:
             raise self.session.Interrupted(self.session.shouldstop)
+
+
+class FinishedSession(WholeSession):
+    """Tells the results of tests that another loop has run."""
+
+    finished: Reports
+
+    def execute(self, entry: dict[str, object], item: pytest.Item) -> tuple[dict[str, object], str]:
+        reports = self.finished.get(item.nodeid)
+        if not reports:
+            return {"outcome": "skipped", "message": "pytest_runtestloop did not run this test"}, ""
+        result = outcome.result_of(item, reports, self.places)
+        result["wall_us"] = max(0, int(sum(report.duration for report in reports) * 1_000_000))
+        return result, self.renderer.render(reports, "", entry.get("color"))

@@ -183,6 +183,8 @@ pub struct Failed {
     pub exit_code: i32,
     /// Message with one or several lines.
     pub message: String,
+    /// The suite itself has ended the session, with `pytest.exit()`.
+    pub exited: bool,
 }
 
 #[derive(Deserialize)]
@@ -381,7 +383,7 @@ mod tests {
     #[test]
     fn unrunnable_suite_gives_its_reason() {
         let listing = received(&[r#"{"type":"failed","exit_code":4,"message":"unrecognized arguments: --x"}"#]);
-        let failed = Failed { exit_code: 4, message: "unrecognized arguments: --x".into() };
+        let failed = Failed { exit_code: 4, message: "unrecognized arguments: --x".into(), exited: false };
         assert_eq!(listing.expect("complete").end, End::Failed(failed));
     }
 

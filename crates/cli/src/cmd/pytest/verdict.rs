@@ -3,7 +3,7 @@
 use muster_frameworks::pytest::listing::{Done, End, Failed, Listing};
 
 use crate::cmd::pytest::collected::Collected;
-use crate::exit_code::Failure;
+use crate::exit_code::{Failure, OK};
 use crate::limits::DIFFERENCES_SHOWN_MAX;
 use crate::report::text::thousands;
 use crate::report::{Event, Reports, duration, sanitise};
@@ -42,6 +42,9 @@ pub(super) fn judge(listing: &Listing, forks: bool, reports: &mut Reports) -> Re
 /// Returns the failure for a process that reports why it cannot list the tests.
 pub(super) fn cannot_run(failed: &Failed) -> Failure {
     let message = if failed.message.is_empty() { "it gave no reason" } else { &failed.message };
+    if failed.exited && failed.exit_code == 0 {
+        return Failure { code: OK, message: format!("no test has run: {message}") };
+    }
     Failure::collect(format!("pytest cannot run these tests (its exit code is {}): {message}", failed.exit_code))
 }
 
@@ -119,7 +122,7 @@ mod tests {
         let (code_of, message) = code(&listing(&[], &[], 1_200)).expect_err("nothing there");
         assert_eq!(code_of, 4);
         assert!(message.contains("(1,200 deselected)"), "{message}");
-        let failed = Failed { exit_code: 4, message: "no option --x".into() };
+        let failed = Failed { exit_code: 4, message: "no option --x".into(), exited: false };
         let Failure { code, message } = cannot_run(&failed);
         assert_eq!(code, 5);
         assert!(message.contains("exit code is 4") && message.contains("no option --x"), "{message}");

@@ -1,0 +1,70 @@
+//! Tests of a suite's own hooks around the loop over its tests.
+
+mod support;
+
+use support::suite::Suite;
+
+const STEPS: (&str, &str) = (
+    "test_a.py",
+    "import pytest\n@pytest.mark.parametrize('number', range(20))\ndef test_step(number): assert number != 7\n",
+);
+
+/// Runs the steps on two slots. Returns what muster printed, and the lines that `conftest.py` has noted.
+fn run(conftest: &str, counts: &str) -> Option<(String, Vec<String>)> {
+    let note = "import pytest\ndef note(text):\n    with open('noted', 'a') as file: file.write(f'{text}\\n')\n";
+    let suite = Suite::new(&[STEPS, ("conftest.py", &format!("{note}{conftest}"))])?;
+    let done = suite.muster(&["--slots", "2"]).exits(1);
+    let done = done.says(&format!("20 selected = {counts}")).says("assert 7 != 7");
+    Some((done.stdout, suite.sandbox.lines("noted")))
+}
+
+#[test]
+fn hook_before_the_loop_runs_once() {
+    let conftest = "def pytest_runtestloop(session): note(len(session.items))";
+    let Some((printed, noted)) = run(conftest, "19 passed + 1 failed") else { return };
+    assert_eq!(noted, ["20"]);
+    assert!(!printed.contains("one process"), "{printed}");
+}
+
+#[test]
+fn own_loop_decides_the_results() {
+    let conftest = "\
+def pytest_runtestloop(session):
+    for item in session.items[5:]: item.ihook.pytest_runtest_protocol(item=item, nextitem=None)
+    return True
+def pytest_runtest_call(item): note(item.name)
+";
+    let Some((printed, noted)) = run(conftest, "14 passed + 5 skipped + 1 failed") else { return };
+    assert_eq!(noted.len(), 15);
+    assert!(printed.contains("pytest_runtestloop in conftest.py has run the tests itself"), "{printed}");
+}
+
+#[test]
+fn wrapper_of_the_loop_ends_once() {
+    let conftest = "\
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtestloop(session):
+    yield
+    note(session.testsfailed)
+";
+    let Some((_, noted)) = run(conftest, "19 passed + 1 failed") else { return };
+    assert_eq!(noted, ["1"]);
+}
+
+#[test]
+fn cleanup_runs_once() {
+    let conftest = "def pytest_configure(config): config.add_cleanup(lambda: note('stopped'))";
+    let Some((printed, noted)) = run(conftest, "19 passed + 1 failed") else { return };
+    assert_eq!(noted, ["stopped"]);
+    assert!(!printed.contains("one process"), "{printed}");
+}
+
+#[test]
+fn pytest_exit_may_ask_for_success() {
+    let exit = "pytest.exit('no GPU', returncode=0)";
+    for (hook, slots) in [("pytest_sessionstart", "2"), ("pytest_runtest_call", "1"), ("pytest_runtest_call", "2")] {
+        let conftest = format!("import pytest\ndef {hook}(): {exit}\n");
+        let Some(suite) = Suite::new(&[STEPS, ("conftest.py", &conftest)]) else { return };
+        suite.muster(&["--slots", slots]).exits(0).says("pytest.exit: no GPU");
+    }
+}
