@@ -36,6 +36,14 @@ pub const RESERVED_NAMES_MAX: usize = 10_000;
 pub const SESSION_LEASES_MAX: u32 = 4_096;
 /// Grants in one plan.
 pub const PLAN_GRANTS_MAX: usize = 4_096;
+/// Tests of a suite's group that a session gets at once.
+pub const STRETCH_TASKS_MAX: u32 = 512;
+/// The same while the length of no test is known.
+pub const STRETCH_UNKNOWN_TASKS_MAX: u32 = 32;
+/// Their expected time. A more urgent run may wait this long for the slot.
+pub const STRETCH_WORK_US: u64 = 10_000_000;
+/// Tests and groups of a suite that are shorter than this are leased in the listed order.
+pub const SUITE_LONG_US: u64 = 1 << 21;
 /// Dependencies of one task.
 pub const TASK_AFTER_MAX: usize = 1_024;
 /// Locks of one task.

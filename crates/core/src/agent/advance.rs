@@ -139,7 +139,8 @@ impl Agent {
             let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
             let live = count(self.book.held_count()).saturating_add(self.book.occupied_slots());
             let expected_us = self.book.next_held().map(|lease| lease.expected_us).filter(|us| *us > 0);
-            let work = Waiting { expected_us, held_up_us: self.held_up_us(now_ms) };
+            let mut work = Waiting { expected_us, held_up_us: self.held_up_us(now_ms), deep: 0 };
+            work.deep = self.credits.share_of_slot(&work).map_or(0, |share| self.book.deeper_than(share));
             self.credits.ask(live, count(ended), &work, refresh)
         } else {
             self.credits.withdraw()

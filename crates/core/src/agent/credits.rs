@@ -29,6 +29,8 @@ pub(super) struct Waiting {
     /// Time for which every slot has been busy with one attempt. If it is long, the waiting work is not short, whatever
     /// ran before.
     pub(super) held_up_us: Option<u64>,
+    /// Leases that wait behind one slot's share of their group. They keep no other slot busy.
+    pub(super) deep: u32,
 }
 
 /// Leases that the worker wants, and those that it has requested.
@@ -106,6 +108,11 @@ impl Credits {
         self.slots.saturating_add(queue).min(self.leases_max)
     }
 
+    /// Returns one slot's share of the leases to hold; `None` if the worker takes all that it can get anyway.
+    pub(super) fn share_of_slot(&self, work: &Waiting) -> Option<u32> {
+        (!self.alone).then(|| self.target(work).div_ceil(self.slots.max(1)))
+    }
+
     /// Notes that leases were received.
     pub(super) fn received(&mut self, leases: &[Lease]) {
         self.outstanding = self.outstanding.saturating_sub(u32::try_from(leases.len()).unwrap_or(u32::MAX));
@@ -129,10 +136,10 @@ impl Credits {
     pub(super) fn ask(&mut self, live: u32, unacknowledged: u32, work: &Waiting, refresh: bool) -> Option<u32> {
         let target = self.target(work);
         let room = self.leases_max.saturating_sub(live).saturating_sub(unacknowledged);
-        let wanted = target.saturating_sub(live).min(room);
+        let wanted = target.saturating_sub(live.saturating_sub(work.deep)).min(room);
         let news = wanted.saturating_sub(self.outstanding);
         let low = if self.kind == Kind::Commands { self.slots } else { self.slots.saturating_mul(2) - 1 };
-        let starving = live <= low && self.outstanding == 0;
+        let starving = (live <= low || work.deep > 0) && self.outstanding == 0;
         let more = news > 0 && (starving || news.saturating_mul(4) >= target);
         let less = self.outstanding > wanted.saturating_mul(2).saturating_add(self.slots);
         if more || less || (refresh && wanted > 0) {
@@ -159,11 +166,11 @@ mod tests {
     }
 
     fn expected(us: u64) -> Waiting {
-        Waiting { expected_us: Some(us), held_up_us: None }
+        Waiting { expected_us: Some(us), ..Waiting::default() }
     }
 
     fn held_up(us: u64) -> Waiting {
-        Waiting { expected_us: Some(500), held_up_us: Some(us) }
+        Waiting { expected_us: Some(500), held_up_us: Some(us), deep: 0 }
     }
 
     #[test]
@@ -253,6 +260,15 @@ mod tests {
         credits.received(&[Lease { item: "p t".into(), batched: true, ..Lease::default() }]);
         assert_eq!(credits.ask(0, 0, &Waiting::default(), false), Some(2 + 40));
         assert!(credits.keeper_takes(1_000, 10_000_000, None));
+    }
+
+    #[test]
+    fn long_group_fills_only_one_slot() {
+        let mut credits = settled(2, 1_000, 10_000_000);
+        credits.received(&[Lease { item: "t".into(), ..Lease::default() }]);
+        assert_eq!(credits.share_of_slot(&Waiting::default()), Some(2));
+        assert_eq!(credits.ask(60, 0, &Waiting { deep: 56, ..Waiting::default() }, false), None, "two groups");
+        assert_eq!(credits.ask(30, 0, &Waiting { deep: 28, ..Waiting::default() }, false), Some(2), "one group");
     }
 
     #[test]

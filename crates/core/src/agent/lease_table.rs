@@ -1,10 +1,19 @@
 //! The leases this worker holds: queued here, given to the keeper, ended but not yet durable.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use muster_proto::v1::{AttemptReport, Lease, Outcome, TaskRef};
 
 use super::limits::ENDED_TOKENS_MAX;
+
+/// A run and one of its groups. One slot works through its tests.
+type Lane = (u64, u32);
+
+fn lane_of(lease: &Lease) -> Option<Lane> {
+    let is_of_suite = !lease.item.is_empty() && !lease.batched;
+    (is_of_suite && lease.group > 0).then(|| (lease.task.unwrap_or_default().run, lease.group))
+}
 
 /// A lease that the keeper has.
 #[derive(Clone, Debug)]
@@ -12,6 +21,8 @@ pub(super) struct HeldLease {
     pub(super) task: TaskRef,
     pub(super) grace_ms: u64,
     pub(super) expected_us: u64,
+    /// Its run and group, if it is a test of a suite's group.
+    lane: Option<Lane>,
     /// Slots that the lease takes.
     pub(super) slots: u32,
     /// Changes only by [`LeaseTable::start`] and [`LeaseTable::end`].
@@ -43,6 +54,8 @@ pub(super) struct LeaseTable {
     /// Number and slots of the given leases that have not ended.
     occupied_count: usize,
     occupied_slots: u32,
+    /// Number of leases of each lane that have not ended.
+    lanes: BTreeMap<Lane, u32>,
     /// Tokens of leases that are reported but not yet acknowledged.
     reported: BTreeSet<u64>,
     /// Tokens of leases that were acknowledged lately.
@@ -59,6 +72,7 @@ impl LeaseTable {
             || self.ended.contains(&token)
             || !self.held_tokens.insert(token);
         if !known {
+            lane_of(&lease).into_iter().for_each(|lane| *self.lanes.entry(lane).or_default() += 1);
             self.held.push_back(lease);
         }
         !known
@@ -76,6 +90,7 @@ impl LeaseTable {
             task: lease.task.unwrap_or_default(),
             grace_ms: lease.grace_ms,
             expected_us: lease.expected_us,
+            lane: lane_of(&lease),
             slots,
             stage: Stage::Waiting,
             stopped_as: None,
@@ -91,12 +106,15 @@ impl LeaseTable {
     pub(super) fn take_back(&mut self, token: u64) -> Option<Lease> {
         self.held_tokens.take(&token)?;
         let at = self.held.iter().position(|lease| lease.token == token)?;
-        self.held.remove(at)
+        let lease = self.held.remove(at)?;
+        leave(&mut self.lanes, lane_of(&lease));
+        Some(lease)
     }
 
     /// Removes all leases that were never given to the keeper.
     pub(super) fn take_back_all(&mut self) -> Vec<Lease> {
         self.held_tokens.clear();
+        self.held.iter().for_each(|lease| leave(&mut self.lanes, lane_of(lease)));
         self.held.drain(..).collect()
     }
 
@@ -129,6 +147,7 @@ impl LeaseTable {
         let given = self.given.get_mut(&token).filter(|given| given.stage != Stage::Ended)?;
         given.stage = Stage::Ended;
         self.running.remove(&token);
+        leave(&mut self.lanes, given.lane);
         self.occupied_count -= 1;
         self.occupied_slots -= given.slots;
         Some(given)
@@ -179,6 +198,11 @@ impl LeaseTable {
         self.occupied_slots
     }
 
+    /// Returns the number of leases that have at least `depth` others of their lane before them.
+    pub(super) fn deeper_than(&self, depth: u32) -> u32 {
+        self.lanes.values().map(|leases| leases.saturating_sub(depth)).sum()
+    }
+
     /// Returns true if every lease has been reported.
     pub(super) fn is_empty(&self) -> bool {
         self.held.is_empty() && self.given.is_empty()
@@ -192,5 +216,14 @@ impl LeaseTable {
     /// Returns true if a lease of this run is queued or given to the keeper.
     pub(super) fn has_run(&self, run: u64) -> bool {
         self.holds_of_run(run) || self.given.values().any(|given| given.task.run == run)
+    }
+}
+
+fn leave(lanes: &mut BTreeMap<Lane, u32>, lane: Option<Lane>) {
+    if let Some(Entry::Occupied(mut leases)) = lane.map(|lane| lanes.entry(lane)) {
+        *leases.get_mut() -= 1;
+        if *leases.get() == 0 {
+            leases.remove();
+        }
     }
 }

@@ -69,7 +69,7 @@ impl State {
         } else {
             self.index.waiting.insert((at.run, at.index), u32::try_from(open).expect("bounded by TASK_AFTER_MAX"));
         }
-        self.index.enqueue(at, &task, self.stored.log_time);
+        self.index.enqueue(at, &task, run.is_suite(), self.stored.log_time);
         run.ledger.selected += 1;
         run.ledger.pending += 1;
         if task.quarantined {

@@ -161,7 +161,7 @@ impl State {
         let run = self.stored.runs.get(&at.run).expect("the caller found it");
         let task = run.task(at.index).expect("dependents are in the same run");
         if matches!(task.phase, Phase::Pending { .. }) {
-            self.index.enqueue(at, task, self.stored.log_time);
+            self.index.enqueue(at, task, run.is_suite(), self.stored.log_time);
         }
     }
 

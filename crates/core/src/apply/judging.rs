@@ -134,6 +134,6 @@ impl State {
         task.phase = Phase::Pending { not_before };
         task.front = front;
         let run = self.stored.runs.get(&at.run).expect("the caller found it");
-        self.index.enqueue(at, run.task(at.index).expect("the caller found it"), now);
+        self.index.enqueue(at, run.task(at.index).expect("the caller found it"), run.is_suite(), now);
     }
 }

@@ -143,9 +143,9 @@ impl State {
                 break;
             }
             self.index.delayed.pop_first();
-            let task = self.stored.runs.get(&run).and_then(|run| run.task(index));
-            let task = task.expect("delayed tasks are those of live runs");
-            self.index.enqueue(TaskRef::at(run, index), task, now);
+            let found = self.stored.runs.get(&run).and_then(|run| Some((run.task(index)?, run.is_suite())));
+            let (task, is_of_suite) = found.expect("delayed tasks are those of live runs");
+            self.index.enqueue(TaskRef::at(run, index), task, is_of_suite, now);
         }
         while let Some((at, run)) = self.index.deadlines.first().copied() {
             if at > now {

@@ -110,7 +110,7 @@ impl State {
         self.index.dequeue(at, run.task(at.index).expect("the caller found it"));
         self.prefer_none(at);
         let run = self.stored.runs.get(&at.run).expect("the caller found it");
-        self.index.enqueue(at, run.task(at.index).expect("the caller found it"), self.stored.log_time);
+        self.index.enqueue(at, run.task(at.index).expect("the caller found it"), run.is_suite(), self.stored.log_time);
     }
 
     /// Ends a waiting task that required another worker. It is not repeated, and its last failure is final.

@@ -26,6 +26,7 @@ pub mod liveness;
 pub mod load;
 pub mod lost_results;
 mod lost_workers;
+mod moving;
 mod next_entry;
 mod pending;
 mod phases;

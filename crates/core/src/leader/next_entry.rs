@@ -15,6 +15,7 @@ use super::limits::{ENTRIES_IN_FLIGHT_MAX, ENTRY_BYTES_MAX, ENTRY_CALLERS_BYTES_
 use super::pending::{Origin, Taken};
 use super::{Caller, Leader, Level, Notice, Now, Recall, deadlines};
 use crate::planted::{self, Bug};
+use crate::state::Session;
 use crate::{State, schedule};
 
 /// Limits of entries. The simulator varies them, so that small runs reach them.
@@ -113,7 +114,7 @@ impl<C: Caller> Leader<C> {
         }
         let credits = self.credits();
         let rides_along = !self.pending.is_empty() || self.time_is_due;
-        let starves = |id: &u64| state.session(*id).is_some_and(|session| session.taken_slots() <= session.slots());
+        let starves = |id: &u64| state.session(*id).is_some_and(Session::has_no_spare_work);
         if !credits.keys().any(|id| rides_along || starves(id)) {
             return;
         }

@@ -5,20 +5,22 @@
 //! it. The request itself changes nothing. The worker hands back what it has not started, by a normal report
 //! (`returned`, which uses no budget). It does not answer for leases that have started in the meantime.
 //!
-//! Tasks of groups are not asked back. They share something that was set up on that worker, and would be granted to the
-//! same session again.
+//! Tasks of a group share something that was set up on that worker. They are asked back only if they belong to a suite,
+//! their group may be divided, and [`moving`] expects a gain.
 //!
 //! Soft state: a new leader asks again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_proto::v1::TaskRef;
 
 use super::limits::RECALL_ANSWER_TICKS_MAX;
+use super::moving::{self, Move};
 use crate::State;
 use crate::schedule::demand::kept_sessions;
-use crate::schedule::idle_slots;
+use crate::schedule::{has_stretches, idle_slots};
 use crate::state::Session;
+use crate::state::groups::GroupKey;
 
 /// Request to a session to return leases. It has the tokens of leases that the session has not started, as far as the
 /// leader knows.
@@ -96,21 +98,42 @@ impl Recalls {
         let free =
             idle.iter().map(|(_, slots)| *slots as usize).sum::<usize>().checked_sub(coming).filter(|n| *n > 0)?;
         let waiting = state.sessions().filter(|session| session.taken_slots() > session.slots()).map(|session| {
-            let wanted =
-                self.waiting(state, session).filter(|(_, task)| idle.iter().any(|(idle, _)| takes(state, idle, *task)));
-            (session, wanted.map(|(token, _)| token).collect::<Vec<_>>())
+            let movable = self.movable_groups(state, session);
+            let is_wanted = |at: TaskRef| idle.iter().any(|(idle, _)| takes(state, idle, at, &movable));
+            let wanted: Vec<_> = self.waiting(state, session).filter(|(_, task)| is_wanted(*task)).collect();
+            (session, wanted, movable)
         });
-        let (session, mut tokens) = waiting.max_by_key(|(session, tokens)| (tokens.len(), u64::MAX - session.id()))?;
+        let (session, wanted, movable) =
+            waiting.max_by_key(|(session, wanted, _)| (wanted.len(), u64::MAX - session.id()))?;
         // The waiting tasks are shared between the slots of both sides.
-        let share = (tokens.len() * free).div_ceil(session.slots() as usize + free);
-        tokens.reverse();
-        tokens.truncate(share);
+        let share = (wanted.len() * free).div_ceil(session.slots() as usize + free);
+        let (kept, given) = wanted.split_at(wanted.len() - share);
+        let group_of = |(_, at): &(u64, TaskRef)| state.task(*at).map(|task| (at.run, task.group()));
+        let whole = given.first().and_then(group_of).filter(|group| movable.get(group) == Some(&Move::Whole));
+        let with_it = kept.iter().rev().take_while(|lease| whole.is_some() && group_of(lease) == whole);
+        let tokens: Vec<u64> = given.iter().rev().chain(with_it).map(|(token, _)| *token).collect();
         if tokens.is_empty() {
             return None;
         }
         let asked = tokens.iter().map(|token| ((session.id(), *token), Known::Asked(0)));
         self.known.extend(asked);
         Some(Recall { session: session.id(), tokens })
+    }
+
+    /// Returns the groups whose waiting tasks another worker should take from this session.
+    fn movable_groups(&self, state: &State, session: &Session) -> BTreeMap<GroupKey, Move> {
+        let started =
+            session.leases().filter(|(token, _)| self.known.get(&(session.id(), *token)) == Some(&Known::Started));
+        let started: BTreeSet<GroupKey> =
+            started.filter_map(|(_, at)| Some((at.run, state.task(at)?.group()))).collect();
+        // Otherwise a slot of the session is about to begin the group.
+        let has_spare = !session.has_no_spare_work();
+        let movable = |(key, held): (&GroupKey, &BTreeSet<u32>)| {
+            let run = state.run(key.0).filter(|run| has_stretches(run, key.1))?;
+            let how = moving::of(run, key.1, held, started.contains(key))?;
+            (how == Move::Part || has_spare).then_some((*key, how))
+        };
+        session.groups.iter().filter_map(movable).collect()
     }
 
     /// Returns the leases that wait in a session, first granted first. They wait behind as many leases as the session's
@@ -135,8 +158,9 @@ impl Recalls {
 }
 
 /// Returns true if the session could execute the task now, and would get it.
-fn takes(state: &State, session: &Session, at: TaskRef) -> bool {
-    let Some(task) = state.task(at).filter(|task| task.group() == 0) else { return false };
+fn takes(state: &State, session: &Session, at: TaskRef, movable: &BTreeMap<GroupKey, Move>) -> bool {
+    let can_move = |group: u32| group == 0 || movable.contains_key(&(at.run, group));
+    let Some(task) = state.task(at).filter(|task| can_move(task.group())) else { return false };
     let fits = session.could_ever_fit(task.fit()) && session.has_company_for(task.fit());
     fits && session.has_free(task.fit(), |_| 0)
 }

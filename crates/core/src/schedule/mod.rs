@@ -19,12 +19,16 @@
 //! 3. the last task of a group that others have begun, so that the end of a run keeps everybody busy; unless the
 //!    run's groups are pinned.
 //!
+//! In a suite, each such grant brings a [`stretch`] of the group. Only a session with an idle slot joins a group that
+//! others have begun. It then comes before them, and takes the next tests instead of the last.
+//!
 //! [`grant_ahead`] grants tasks that are only being added, where nothing else waits.
 
 pub(crate) mod demand;
 mod grant_ahead;
 mod place;
 mod share;
+mod stretch;
 mod turns;
 mod work;
 
@@ -33,12 +37,13 @@ use std::collections::BTreeMap;
 use muster_proto::v1::{Grant, TaskRef};
 
 use crate::State;
-use crate::limits::PLAN_GRANTS_MAX;
+use crate::limits::{PLAN_GRANTS_MAX, STRETCH_WORK_US};
 pub use grant_ahead::grant_ahead;
 pub(crate) use grant_ahead::idle_slots;
 
 use demand::Demand;
 use place::Rooms;
+pub(crate) use work::has_stretches;
 use work::{Pick, Work};
 
 /// Plans leases for sessions that want some. `credits` is the number that each of them would take now. Returns at most
@@ -85,10 +90,17 @@ impl<'a> Plan<'a> {
         let own = self.rooms.most_due_own(&self.work, offer.is_some());
         match (offer, own) {
             (Some(offer), own) if own.is_none_or(|(_, own)| offer.due <= own.due) => self.offer(offer),
-            (_, Some((room, own))) => self.grant(room, own),
+            (Some(_), Some((room, own))) => self.grant(room, own),
+            (None, Some((room, own))) => self.grant(self.idler_than(room, own).unwrap_or(room), own),
             (_, None) => return self.steal(),
         }
         true
+    }
+
+    /// Returns an idle session for a stretch that would wait in its own session.
+    fn idler_than(&self, room: usize, own: Pick) -> Option<usize> {
+        self.work.stretch_max(own.queue.0, own.group).filter(|_| !self.rooms.is_idle(room))?;
+        self.rooms.best_for(own.queue, &self.work, |other| other.is_idle())
     }
 
     /// Offers work that no session has begun to the session that fits best.
@@ -104,7 +116,8 @@ impl<'a> Plan<'a> {
     /// Takes the last task of a group that another session has begun. Returns `false` if there is none to take.
     fn steal(&mut self) -> bool {
         while let Some(pick) = self.work.most_due_stolen() {
-            if let Some(room) = self.rooms.best_for(pick.queue, &self.work, |_| true) {
+            let is_stretch = self.work.stretch_max(pick.queue.0, pick.group).is_some();
+            if let Some(room) = self.rooms.best_for(pick.queue, &self.work, |room| room.is_idle() || !is_stretch) {
                 self.grant(room, pick);
                 return true;
             }
@@ -113,14 +126,25 @@ impl<'a> Plan<'a> {
         false
     }
 
-    /// Grants a task. If its group must stay whole, the session gets all of the group, however many leases it asked
-    /// for.
+    /// Grants a task. The session also gets the rest of its whole group or its stretch, however many leases it asked for.
     fn grant(&mut self, room: usize, pick: Pick) {
         self.grant_one(room, pick);
         let group = (self.work.run(pick.queue), pick.group);
-        while self.grants.len() < PLAN_GRANTS_MAX
-            && let Some(next) = self.rooms.rest_of_whole(room, group, &self.work)
+        let (tasks_max, us_max) = match self.work.stretch_max(pick.queue.0, pick.group) {
+            Some(tasks_max) => (tasks_max as usize, STRETCH_WORK_US),
+            None if self.work.is_whole(pick.queue, pick.group) => (PLAN_GRANTS_MAX, u64::MAX),
+            None => return,
+        };
+        let end = PLAN_GRANTS_MAX.min(self.grants.len() - 1 + tasks_max);
+        // The first test does not count: its time includes the setup.
+        let mut us = 0u64;
+        while self.grants.len() < end
+            && let Some(next) = self.rooms.more_of(room, group, &self.work)
         {
+            us = us.saturating_add(self.work.expected_us(next));
+            if us > us_max {
+                return;
+            }
             self.grant_one(room, next);
         }
     }

@@ -22,6 +22,8 @@ pub(super) struct SessionCapacity<'a> {
     session: &'a Session,
     trust: Trust,
     credits: u32,
+    /// Credits at the beginning of the plan.
+    asked: u32,
     /// Leases that the session may hold in addition to its present ones, requested or not.
     leases_left: u32,
     /// Slots for which the session holds no lease. Grants of this plan count as leases.
@@ -119,6 +121,10 @@ impl<'a> Rooms<'a> {
     /// Returns the session's number.
     pub(super) fn session(&self, room: usize) -> u64 {
         self.rooms[room].session.id()
+    }
+
+    pub(super) fn is_idle(&self, room: usize) -> bool {
+        self.rooms[room].is_idle()
     }
 
     /// Returns the best willing session that has room for one task of this queue. One with an idle slot is best,
@@ -242,12 +248,12 @@ impl<'a> Rooms<'a> {
         opened
     }
 
-    /// Returns the next task of a group that must stay whole, after the session was granted a task of it.
-    pub(super) fn rest_of_whole(&self, at: usize, group: GroupKey, work: &Work<'_>) -> Option<Pick> {
+    /// Returns the next task of a group after the session was granted one of it, even if it has no credits left.
+    pub(super) fn more_of(&self, at: usize, group: GroupKey, work: &Work<'_>) -> Option<Pick> {
         let room = &self.rooms[at];
         let open = room.open.get(&group).filter(|_| room.leases_left > 0 && room.trust == Trust::Full)?;
-        let queues =
-            work.queues_of(group).filter(|queue| work.is_whole(*queue, group.1) && room.fits(work.fit(*queue)));
+        let can_go = |fit: Option<&Fit>| room.fits(fit) && self.locks_are_free(fit);
+        let queues = work.queues_of(group).filter(|queue| can_go(work.fit(*queue)));
         queues.filter_map(|queue| work.next_of(queue, group.1, open.span, room.session.id())).min()
     }
 
@@ -305,6 +311,7 @@ impl<'a> SessionCapacity<'a> {
             session,
             trust,
             credits,
+            asked: credits,
             leases_left,
             idle,
             granted: false,
@@ -317,6 +324,10 @@ impl<'a> SessionCapacity<'a> {
 
     fn place(&self, at: usize) -> Place {
         (self.idle > 0, self.credits, Reverse(at))
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.idle > 0
     }
 
     /// Returns true if the session has begun as many groups as it can work on at once.
@@ -348,6 +359,13 @@ impl<'a> SessionCapacity<'a> {
         let of_group = |(group, open): &(&GroupKey, &Open<'_>)| {
             let (run, group) = **group;
             let line = work.line(run)?;
+            // A session asks while a slot lacks a group. If there is no other, its slots share this one.
+            let sharing = self.session.slots().saturating_sub(self.session.groups.len() as u32) + 1;
+            let most =
+                work.stretch_max(line, group).map(|most| most.saturating_mul(sharing).saturating_add(self.asked));
+            if most.is_some_and(|most| open.leases >= most) {
+                return None;
+            }
             let queues = open.fits.into_iter().flatten().map(|fit| (line, *fit));
             let next = |queue| work.next_of(queue, group, open.span, self.session.id());
             queues.filter(|queue| self.fits(work.fit(*queue))).filter_map(next).min()

@@ -4,6 +4,7 @@
 //! A plan does not change the state: its own grants are remembered here. Queues are read only when it is their turn. So
 //! the cost of a plan depends on its grants, not on the waiting tasks.
 
+use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque, btree_set};
@@ -11,11 +12,12 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque, btree_set};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 
 use super::share::{RunDue, Shares};
+use super::stretch;
 use super::turns::{Order, Turns};
 use crate::State;
 use crate::state::groups::GroupKey;
 use crate::state::queues::{Head, Queues};
-use crate::state::ready::Ready;
+use crate::state::ready::{Ready, group_length_us};
 use crate::state::ready_key::{Ranked, ReadyKey};
 use crate::state::spans;
 use crate::state::{Fit, Run, Session};
@@ -105,6 +107,8 @@ pub(super) struct Work<'a> {
     cursors: BTreeMap<(QueueId, u32), btree_set::Iter<'a, ReadyKey>>,
     /// Sessions that got leases of these groups.
     holders: BTreeMap<GroupKey, BTreeSet<u64>>,
+    /// Slots of all sessions, counted when they are first needed.
+    all_slots: OnceCell<u64>,
 }
 
 impl<'a> Work<'a> {
@@ -125,6 +129,7 @@ impl<'a> Work<'a> {
             begun: Turns::default(),
             cursors: BTreeMap::new(),
             holders: BTreeMap::new(),
+            all_slots: OnceCell::new(),
         };
         for (number, (run, queues)) in runs.zip(state.index.ready.values()).enumerate() {
             work.of_run.insert(run.key(), number);
@@ -305,6 +310,17 @@ impl<'a> Work<'a> {
         stays_whole(self.lines[line].run, group)
     }
 
+    /// Returns the largest number of tests of this group that a session gets at once; `None` if it has no stretches.
+    pub(super) fn stretch_max(&self, line: usize, group: u32) -> Option<u32> {
+        let run = self.lines[line].run;
+        let slots = || self.state.sessions().map(|session| u64::from(session.slots())).sum();
+        has_stretches(run, group).then(|| stretch::tasks_max(run, *self.all_slots.get_or_init(slots)))
+    }
+
+    pub(super) fn expected_us(&self, pick: Pick) -> u64 {
+        self.state.expected_us(self.lines[pick.queue.0].run, pick.index)
+    }
+
     /// Returns the number of the run in this plan.
     pub(super) fn line(&self, run: u64) -> Option<usize> {
         self.of_run.get(&run).copied()
@@ -312,6 +328,7 @@ impl<'a> Work<'a> {
 
     /// Returns the next task of a group for a session that has begun it and holds leases of its tasks `from..=to`
     /// (`held`). If several sessions work on a group, each continues at the end that is nearer to its own tasks.
+    /// In a suite they all go forward.
     pub(super) fn next_of(&self, queue: QueueId, group: u32, held: Option<(u32, u32)>, session: u64) -> Option<Pick> {
         let run = self.lines[queue.0].run;
         let key = (run.key(), group);
@@ -324,9 +341,10 @@ impl<'a> Work<'a> {
         let cursor = self.cursor(queue, group);
         let (first, last) = (*cursor.clone().next()?, *cursor.clone().next_back()?);
         let nearer_to_last = held.is_some_and(|(from, to)| last.3.abs_diff(from) < first.3.abs_diff(to));
-        let last_is_next = shared && nearer_to_last;
+        let last_is_next = shared && nearer_to_last && !run.is_suite();
         let (priority, front, _, index) = if last_is_next { last } else { first };
-        let due = (self.shares.due(queue.0), (priority, front, Reverse(total_us), index));
+        let due =
+            (self.shares.due(queue.0), (priority, front, Reverse(group_length_us(total_us, run.is_suite())), index));
         Some(Pick { due, queue, group, index, last: last_is_next })
     }
 
@@ -335,8 +353,8 @@ impl<'a> Work<'a> {
         self.state.index.groups.holders(group).chain(planned)
     }
 
-    /// Returns the last task of the most urgent group that a session has begun. Groups that must stay whole are left
-    /// out.
+    /// Returns the last task of the most urgent group that a session has begun; in a suite, the next one. Groups that
+    /// must stay whole are left out.
     pub(super) fn most_due_stolen(&mut self) -> Option<Pick> {
         loop {
             let (run, (key, queue)) = self.begun.first(&self.shares)?;
@@ -357,10 +375,11 @@ impl<'a> Work<'a> {
             let known = self.queues.get(&queue)?;
             let (before, now) = (known.begun.clone().next(), known.begun_now.front());
             let (key, group) = *before.into_iter().chain(now).min()?;
-            let last = self.cursor(queue, group).next_back().filter(|_| !stays_whole(run, group));
-            if let Some((.., index)) = last {
+            let (mut cursor, last) = (self.cursor(queue, group), !run.is_suite());
+            let next = if last { cursor.next_back() } else { cursor.next() };
+            if let Some((.., index)) = next.filter(|_| !stays_whole(run, group)) {
                 let due = (self.shares.due(queue.0), key);
-                return Some(Pick { due, queue, group, index: *index, last: true });
+                return Some(Pick { due, queue, group, index: *index, last });
             }
             let is_of_now = now == Some(&(key, group));
             let known = self.queues.get_mut(&queue)?;
@@ -405,6 +424,11 @@ impl<'a> Work<'a> {
 /// Returns true if all tasks of a group must go to one session.
 pub(super) fn stays_whole(run: &Run, group: u32) -> bool {
     group > 0 && (run.options().groups_pinned || group >= WHOLE_GROUP_MIN)
+}
+
+/// Returns true if the tests of a group are leased in [stretches](stretch).
+pub(crate) fn has_stretches(run: &Run, group: u32) -> bool {
+    group > 0 && run.is_suite() && !stays_whole(run, group)
 }
 
 impl<'a> Line<'a> {

@@ -113,7 +113,7 @@ impl Index {
     }
 
     /// Queues a pending task: it is ready, or waits for its backoff or its dependencies.
-    pub(crate) fn enqueue(&mut self, at: TaskRef, task: &Task, now: LogTime) {
+    pub(crate) fn enqueue(&mut self, at: TaskRef, task: &Task, is_of_suite: bool, now: LogTime) {
         let Phase::Pending { not_before } = task.phase else { unreachable!("only pending tasks are queued") };
         if self.waiting.contains_key(&(at.run, at.index)) && !crate::planted::is(crate::planted::Bug::IgnoreOrder) {
             return;
@@ -123,7 +123,7 @@ impl Index {
             return;
         }
         let fit = self.fit_number(task.fit.as_ref());
-        let queues = self.ready.entry(at.run).or_default();
+        let queues = self.ready.entry(at.run).or_insert_with(|| Queues::new(is_of_suite));
         self.settle_due |= queues.get(fit).is_none();
         let is_begun = task.group > 0 && self.groups.is_begun((at.run, task.group));
         self.ready_count += usize::from(queues.insert(&self.fits, fit, task, at.index, is_begun));
@@ -243,7 +243,7 @@ impl State {
                 self.index.waiting.insert((at.run, at.index), open);
             }
             match &task.phase {
-                Phase::Pending { .. } => self.index.enqueue(at, task, now),
+                Phase::Pending { .. } => self.index.enqueue(at, task, run.is_suite(), now),
                 Phase::Leased(lease) => self.hold(at, lease.token, lease.session),
                 Phase::Ended(_) => continue,
             }

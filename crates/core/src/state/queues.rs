@@ -15,6 +15,7 @@ pub(crate) type Head = (ReadyKey, u32);
 /// Queues of one run, by the number of their fit.
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
+    is_of_suite: bool,
     queues: BTreeMap<u32, Ready>,
     /// Heads by the number of a label. A run has few labels, or as many as queues.
     heads: BTreeMap<u32, BTreeSet<Head>>,
@@ -25,6 +26,10 @@ pub(crate) struct Queues {
 }
 
 impl Queues {
+    pub(crate) fn new(is_of_suite: bool) -> Self {
+        Self { is_of_suite, ..Self::default() }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.queues.is_empty()
     }
@@ -47,7 +52,7 @@ impl Queues {
     }
 
     fn change(&mut self, fits: &Fits, fit: u32, group: u32, change: impl FnOnce(&mut Ready) -> bool) -> bool {
-        let queue = self.queues.entry(fit).or_default();
+        let queue = self.queues.entry(fit).or_insert_with(|| Ready::new(self.is_of_suite));
         let before = queue.head();
         let changed = change(queue);
         let after = queue.head();

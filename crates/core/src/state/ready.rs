@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet, btree_set};
 
 use super::spans::{self, Spans};
 use super::task::Task;
-use crate::limits::SHORT_TASK_US;
+use crate::limits::{SHORT_TASK_US, SUITE_LONG_US};
 
 /// Ready tasks of one run and fit.
 #[derive(Debug, Default)]
 pub(crate) struct Ready {
+    is_of_suite: bool,
     single: Spans,
     groups: BTreeMap<u32, Group>,
     /// Groups of which no session holds a lease.
@@ -31,14 +32,15 @@ struct Group {
 }
 
 impl Group {
-    fn rank(&self, group: u32) -> Option<Ranked> {
+    fn rank(&self, group: u32, is_of_suite: bool) -> Option<Ranked> {
         let (priority, front, _, index) = *self.tasks.first()?;
-        Some(((priority, front, Reverse(self.expected_us), index), group))
+        Some(((priority, front, Reverse(group_length_us(self.expected_us, is_of_suite)), index), group))
     }
 }
 
-fn key(task: &Task, index: u32) -> ReadyKey {
-    let length_us = if task.group > 0 { 0 } else { length_us(task.expected_us) };
+fn key(task: &Task, index: u32, is_of_suite: bool) -> ReadyKey {
+    let rounded = if is_of_suite { suite_length_us } else { length_us };
+    let length_us = if task.group > 0 { 0 } else { rounded(task.expected_us) };
     (Reverse(task.priority), Reverse(task.front), Reverse(length_us), index)
 }
 
@@ -52,6 +54,17 @@ fn length_us(expected_us: u64) -> u64 {
     expected_us >> shift << shift
 }
 
+/// Same as [`length_us`] in a suite. A runner that goes back in the list needs a new process, so there are only a few
+/// lengths, each four times the one before.
+fn suite_length_us(expected_us: u64) -> u64 {
+    (expected_us / SUITE_LONG_US).checked_ilog(4).map_or(0, |steps| SUITE_LONG_US << (2 * steps))
+}
+
+/// Returns the length of a group that counts for the order.
+pub(crate) fn group_length_us(expected_us: u64, is_of_suite: bool) -> u64 {
+    if is_of_suite { suite_length_us(expected_us) } else { expected_us }
+}
+
 /// Returns the part of a task in the length of its group. Among groups without history, the largest counts as the
 /// longest.
 pub(crate) fn share_us(task: &Task) -> u64 {
@@ -59,16 +72,20 @@ pub(crate) fn share_us(task: &Task) -> u64 {
 }
 
 impl Ready {
+    pub(crate) fn new(is_of_suite: bool) -> Self {
+        Self { is_of_suite, ..Self::default() }
+    }
+
     /// Adds a task. Returns `false` if it was already queued. `is_begun`: a session holds a lease of its group.
     pub(crate) fn insert(&mut self, task: &Task, index: u32, is_begun: bool) -> bool {
+        let key = key(task, index, self.is_of_suite);
         if task.group == 0 {
-            let key = key(task, index);
             let new = self.single.insert(key);
             self.comes(key);
             return new;
         }
         self.change(task.group, |group| {
-            let new = group.tasks.insert(key(task, index));
+            let new = group.tasks.insert(key);
             group.is_begun = is_begun;
             group.expected_us += if new { share_us(task) } else { 0 };
             new
@@ -77,14 +94,14 @@ impl Ready {
 
     /// Removes a task. Returns `false` if it was not queued.
     pub(crate) fn remove(&mut self, task: &Task, index: u32) -> bool {
+        let key = key(task, index, self.is_of_suite);
         if task.group == 0 {
-            let key = key(task, index);
             let old = self.single.remove(key);
             self.went(key);
             return old;
         }
         self.change(task.group, |group| {
-            let old = group.tasks.remove(&key(task, index));
+            let old = group.tasks.remove(&key);
             group.expected_us -= if old { share_us(task) } else { 0 };
             old
         })
@@ -101,13 +118,13 @@ impl Ready {
     /// Changes a group's queue and updates the rank of the group.
     fn change(&mut self, number: u32, change: impl FnOnce(&mut Group) -> bool) -> bool {
         let group = self.groups.entry(number).or_default();
-        let before = group.rank(number);
+        let before = group.rank(number, self.is_of_suite);
         if let Some(rank) = &before {
             let ranked = if group.is_begun { &mut self.begun } else { &mut self.ranked };
             ranked.remove(rank);
         }
         let changed = change(group);
-        let after = group.rank(number);
+        let after = group.rank(number, self.is_of_suite);
         if let Some(rank) = after {
             let ranked = if group.is_begun { &mut self.begun } else { &mut self.ranked };
             ranked.insert(rank);
@@ -130,9 +147,10 @@ impl Ready {
     }
 
     pub(crate) fn contains(&self, task: &Task, index: u32) -> bool {
+        let key = key(task, index, self.is_of_suite);
         match task.group {
-            0 => self.single.contains(key(task, index)),
-            group => self.groups.get(&group).is_some_and(|group| group.tasks.contains(&key(task, index))),
+            0 => self.single.contains(key),
+            group => self.groups.get(&group).is_some_and(|group| group.tasks.contains(&key)),
         }
     }
 
@@ -181,7 +199,7 @@ impl Ready {
     pub(crate) fn is_ranked(&self, expected_us: impl Fn(u32) -> u64, is_begun: impl Fn(u32) -> bool) -> bool {
         let recounted = self.groups.iter().filter_map(|(number, group)| {
             let expected_us = group.tasks.iter().map(|key| expected_us(key.3).max(1)).sum();
-            Group { tasks: group.tasks.clone(), expected_us, is_begun: false }.rank(*number)
+            Group { tasks: group.tasks.clone(), expected_us, is_begun: false }.rank(*number, self.is_of_suite)
         });
         let (begun, ranked) = recounted.partition::<BTreeSet<_>, _>(|(_, group)| is_begun(*group));
         (begun, ranked) == (self.begun.clone(), self.ranked.clone()) && self.head == self.first()

@@ -236,6 +236,11 @@ impl Run {
         self.archived.as_deref()
     }
 
+    /// Returns true if runners load all tests and run them in the listed order, as with pytest.
+    pub(crate) fn is_suite(&self) -> bool {
+        self.options.runner.as_ref().is_some_and(|runner| runner.programs.is_empty())
+    }
+
     /// Returns true if all tasks without a result are leased and no more tasks can come.
     pub fn is_drained(&self) -> bool {
         self.sealed && self.ledger.pending + self.ledger.suspect == 0 && self.ledger.leased > 0

@@ -176,6 +176,13 @@ impl Session {
         self.declared(resource).saturating_sub(self.used.get(resource).copied().unwrap_or(0))
     }
 
+    /// Returns true if no lease waits for a slot. The leases of a group wait for the slot that has begun it.
+    pub(crate) fn has_no_spare_work(&self) -> bool {
+        let behind_others = || self.groups.values().map(|tasks| tasks.len().saturating_sub(1)).sum::<usize>();
+        self.groups.len() <= self.slots() as usize
+            && self.taken_slots() as usize <= self.slots() as usize + behind_others()
+    }
+
     pub(crate) fn hold(&mut self, token: u64, task: TaskRef, fit: Option<&Fit>) {
         let before = self.leases.insert(token, task);
         assert!(before.is_none(), "token {token} is granted once");

@@ -54,11 +54,13 @@ impl Keeper {
         }
         exited.suspect = result.outcome == TestOutcome::Suspect;
         exited.ends_run = !result.stop.is_empty();
-        self.runners.suites.observe(current.start.task.unwrap_or_default().run, wall_us);
         self.circumstances.look(&mut exited);
         let Some(runner) = &mut self.slots[slot].runner else { return exited };
-        if runner.opening.token == current.start.token {
+        if runner.opening.token == current.start.token && runner.opening.group > 0 {
             runner.opening.us = wall_us;
+            self.runners.suites.observe_opening(runner.run, wall_us);
+        } else {
+            self.runners.suites.observe(runner.run, wall_us);
         }
         let (from, printed_bytes) = runner.printed(result.stdio_bytes);
         if printed_bytes > 0 && !result.stdio_other {

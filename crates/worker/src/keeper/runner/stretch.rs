@@ -131,10 +131,10 @@ impl Gap<'_> {
             if group != start.group {
                 opening_us = pace.of(start);
             }
-            // Another runner repeats the setup of the group. The owner may reach the test sooner than that.
+            // Another runner repeats the setup of the group. The owner may reach the test in about that time.
             let setup_us = if divides[0] { opening_us.saturating_sub(pace.of(start)) } else { 0 };
             let off_us = before_us.abs_diff(keeps_us) + worse_us + setup_us;
-            let helps = setup_us <= before_us && !pace.together(group, start.group);
+            let helps = setup_us + setup_us / 2 <= before_us && !pace.together(group, start.group);
             if helps && best.is_none_or(|(least, ..)| off_us < least) {
                 best = Some((off_us, all_us + owner.busy_us - before_us, *index));
             }

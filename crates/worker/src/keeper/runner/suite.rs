@@ -23,12 +23,14 @@ const AVERAGE_WEIGHT: u64 = 7;
 #[derive(Default)]
 struct Suite {
     waiting: Waiting,
-    /// Moving average of the durations of ended tests; 0 if none has ended.
+    /// Moving average of the durations of ended tests, except those that set up a group; 0 if there is none.
     average_us: u64,
     /// True if the tests share something that can exist only once on this machine.
     one_runner: bool,
     /// First index of each group that stays whole.
     begins: BTreeMap<u32, u32>,
+    /// Duration of the latest test with which a runner began a group.
+    opening_us: u64,
     /// Number of runners that were made for the suite.
     runners: usize,
 }
@@ -101,6 +103,16 @@ impl Suites {
 
     pub(super) fn count_runner(&mut self, run: u64) {
         self.known.entry(run).or_default().runners += 1;
+    }
+
+    /// Returns the expected duration of a test with which a runner begins its group.
+    pub(super) fn opening_us(&self, start: &Start) -> u64 {
+        let latest_us = || self.known.get(&start.task.unwrap_or_default().run).map_or(0, |suite| suite.opening_us);
+        if start.expected_us > 0 { start.expected_us } else { latest_us() }
+    }
+
+    pub(super) fn observe_opening(&mut self, run: u64, wall_us: u64) {
+        self.known.entry(run).and_modify(|suite| suite.opening_us = wall_us);
     }
 
     /// Records the duration of a test of the run.
@@ -194,6 +206,11 @@ impl Keeper {
             self.nothing_of_suite(slot, now, yields);
             return true;
         }
+        let goes_on = next.first().copied() == self.following(runner);
+        if !goes_on && !runner.wants && !self.runners.drained.contains(&run) {
+            // A group of its own may arrive before the runner needs it.
+            return true;
+        }
         if next.first().copied() <= runner.at && self.can_be_replaced(runner, now) {
             // What later tests have left in this process must not reach earlier ones.
             if runner.wants {
@@ -232,6 +249,12 @@ impl Keeper {
         let is_rare = suite.runners <= QUICK_RENEWALS_PER_SLOT * self.slots.len()
             || runner.since_ms + SUITE_TURN_MS <= now.monotonic_ms;
         is_rare && !runner.keeps_process && !suite.one_runner
+    }
+
+    /// Returns the position of the first waiting test after the runner's last one.
+    fn following(&self, runner: &Runner) -> Option<u64> {
+        let waiting = &self.runners.suites.known.get(&runner.run)?.waiting;
+        waiting.range(runner.at? + 1..).next().map(|(place, _)| *place)
     }
 
     fn next_of_suite(&self, slot: usize, now: Now) -> Vec<u64> {

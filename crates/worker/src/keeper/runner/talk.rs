@@ -158,7 +158,7 @@ impl Keeper {
         let until_ms = (start.timeout_ms > 0).then(|| now.monotonic_ms.saturating_add(start.timeout_ms));
         let (started_us, started_wall_ms) = (clock::monotonic_us(), clock::wall_ms());
         if start.group != runner.opening.group {
-            runner.opening = Opening { group: start.group, token, us: start.expected_us };
+            runner.opening = Opening { group: start.group, token, us: self.runners.suites.opening_us(&start) };
         }
         let started = KeeperStarted { token, pid: process.pid.unsigned_abs(), slot: slot_number as u32 };
         runner.current.push(Current { start, started_us, started_wall_ms, until_ms, revoked, told: None });

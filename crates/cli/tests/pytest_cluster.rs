@@ -1,0 +1,63 @@
+//! Tests of how the workers of a cluster share a pytest suite.
+
+mod support;
+
+use support::Sandbox;
+use support::nodes::Nodes;
+
+/// Runs a suite on two workers with two slots each. Returns the lines that it has written to `$NOTED`.
+fn run(files: &[(String, &str)], counts: &str) -> Option<Vec<String>> {
+    let python = support::python::python()?;
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let _workers = ["w1", "w2"].map(|name| nodes.worker(&sandbox, name, "--slots 2"));
+    sandbox.write("project/pytest.ini", "[pytest]\n");
+    let noted = sandbox.path("noted");
+    for (name, text) in files {
+        sandbox.write(&format!("project/{name}"), &text.replace("$NOTED", &noted.to_string_lossy()));
+    }
+    let line = format!("run --cluster {} --python {}", nodes.all(), python.display());
+    let mut command = sandbox.muster(line.split(' '));
+    command.current_dir(sandbox.path("project"));
+    sandbox.start_command("run", command).wait().exits(0).says(counts);
+    Some(sandbox.lines("noted"))
+}
+
+#[test]
+fn slow_module_fixtures_are_rarely_repeated() {
+    let module = "\
+import time, pytest
+
+@pytest.fixture(scope='module', autouse=True)
+def server():
+    with open('$NOTED', 'a') as file: file.write(__name__ + '\\n')
+    time.sleep(0.3)
+    yield
+
+@pytest.mark.parametrize('number', range(30))
+def test_request(number): time.sleep(0.002)
+";
+    let files: Vec<_> = (0..8).map(|number| (format!("test_{number}.py"), module)).collect();
+    let Some(setups) = run(&files, "240 selected = 240 passed") else { return };
+    assert!(setups.len() <= 24, "{setups:?}");
+}
+
+/// No test ends before four run at once.
+#[test]
+fn each_slot_gets_a_class() {
+    let module = "\
+import time, pytest
+
+class TestShop:
+    @classmethod
+    def setup_class(cls):
+        with open('$NOTED', 'a') as file: file.write(__name__ + '\\n')
+        while len(open('$NOTED').readlines()) < 4: time.sleep(0.01)
+
+    @pytest.mark.parametrize('number', range(200))
+    def test_request(self, number): pass
+";
+    let files: Vec<_> = (0..8).map(|number| (format!("test_{number}.py"), module)).collect();
+    let Some(setups) = run(&files, "1600 selected = 1600 passed") else { return };
+    assert_eq!(setups.len(), 8);
+}

@@ -1,0 +1,44 @@
+//! Decides whether waiting tests of a group should move to another worker, which must set up what they share.
+
+use std::collections::BTreeSet;
+
+use muster_proto::v1::TaskResult;
+
+use super::limits::{MOVING_LOOKS_BACK_MAX, MOVING_SETUP_CHEAP_US};
+use crate::state::{Run, Task};
+
+/// The waiting tests of a group that should move.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Move {
+    /// All or none: nothing is set up yet.
+    Whole,
+    /// Any part: the tests take longer than another setup.
+    Part,
+}
+
+/// Returns the move that probably saves time. A session holds the tasks `held` of `group`. `has_started`: one of them is
+/// known to run.
+pub(super) fn of(run: &Run, group: u32, held: &BTreeSet<u32>, has_started: bool) -> Option<Move> {
+    let (first, last) = (held.first()?, held.last()?);
+    let near = (first.saturating_sub(MOVING_LOOKS_BACK_MAX)..=*last).filter_map(|index| run.task(index));
+    let tasks: Vec<&Task> = near.filter(|task| task.group() == group).collect();
+    let taken: Vec<u64> = tasks.iter().copied().filter_map(taken_us).collect();
+    if taken.is_empty() && !has_started {
+        return Some(Move::Whole);
+    }
+    // The first test includes the setup.
+    let (opening, rest) = tasks.split_first()?;
+    let known_us = |task: &Task| taken_us(task).or((task.expected_us > 0).then_some(task.expected_us));
+    let shortest_us = rest.iter().copied().filter_map(known_us).min()?;
+    let setup_us = known_us(opening)?.saturating_sub(shortest_us);
+    let latest_us = taken.last().copied().unwrap_or(shortest_us);
+    let waiting = held.iter().skip(1).filter_map(|index| run.task(*index));
+    let work_us: u64 = waiting.map(|task| known_us(task).unwrap_or(latest_us)).sum();
+    (setup_us <= MOVING_SETUP_CHEAP_US.max(work_us / 2)).then_some(Move::Part)
+}
+
+/// Returns the duration of a task that has run to its end.
+fn taken_us(task: &Task) -> Option<u64> {
+    task.result().filter(|result| *result != TaskResult::Cancelled)?;
+    Some(task.attempts().last()?.report.as_ref()?.wall_us)
+}

@@ -1,0 +1,131 @@
+//! Tests how the tests of a suite are leased: in the listed order, and groups in stretches.
+
+mod harness;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use harness::{World, task};
+use muster_core::leader::Recalls;
+use muster_core::{invariants, schedule};
+use muster_proto::v1::command::Kind;
+use muster_proto::v1::*;
+
+fn options() -> RunOptions {
+    RunOptions { runner: Some(RunnerSpec::default()), ..RunOptions::default() }
+}
+
+fn tests(groups: impl IntoIterator<Item = u32>) -> Vec<TaskSpec> {
+    let test =
+        |(index, group)| TaskSpec { group, item: format!("t{index}"), command: None, ..task(&format!("t{index}")) };
+    groups.into_iter().enumerate().map(test).collect()
+}
+
+/// Returns a suite with `count` groups of `size` tests.
+fn suite(count: u32, size: u32) -> World {
+    World::with_run(options(), tests((0..count * size).map(|index| 1 + index / size)))
+}
+
+fn worker(world: &mut World, name: &str, slots: u32) -> u64 {
+    world.register_as(RegisterWorker { name: name.into(), slots, leases_max: 4_096, ..Default::default() })
+}
+
+/// Plans for these sessions and applies the plan. Returns the task indices that the first session gets.
+fn grant(world: &mut World, credits: &[(u64, u32)]) -> Vec<u32> {
+    let grants = schedule::plan(&world.state, &credits.iter().copied().collect());
+    let own = grants.iter().filter(|grant| grant.session == credits[0].0);
+    let indices = own.map(|grant| grant.task.expect("named").index).collect();
+    world.apply(Kind::GrantLeases(GrantLeases { grants })).expect("granted");
+    invariants::check(&world.state).expect("a consistent state");
+    indices
+}
+
+fn pass(world: &mut World, index: u32, wall_ms: u64) {
+    let lease = world.lease(index);
+    let (task, wall_us) = (Some(TaskRef::at(1, index)), wall_ms * 1_000);
+    let mut report = AttemptReport { task, token: lease.token, wall_us, ..Default::default() };
+    report.set_outcome(Outcome::Passed);
+    world.apply(Kind::FinishAttempts(FinishAttempts { session: lease.session, reports: vec![report] })).expect("taken");
+}
+
+fn all(indices: Range<u32>) -> Vec<u32> {
+    indices.collect()
+}
+
+#[test]
+fn one_credit_brings_a_group() {
+    let mut world = suite(4, 20);
+    let session = worker(&mut world, "w1", 2);
+    assert_eq!(grant(&mut world, &[(session, 1)]), all(0..20));
+    assert_eq!(grant(&mut world, &[(session, 1)]), all(20..40));
+}
+
+#[test]
+fn stretch_is_at_most_a_fair_share() {
+    let mut world = suite(1, 12);
+    let [one, two] = ["w1", "w2"].map(|name| worker(&mut world, name, 2));
+    assert_eq!(grant(&mut world, &[(one, 1)]), all(0..3));
+    assert_eq!(grant(&mut world, &[(two, 1), (one, 1)]), all(3..6), "the idle session comes first, and goes forward");
+}
+
+#[test]
+fn slow_tests_come_one_by_one() {
+    let mut world = suite(1, 100);
+    let session = worker(&mut world, "w1", 1);
+    assert_eq!(grant(&mut world, &[(session, 1)]), all(0..32));
+    (0..32).for_each(|index| pass(&mut world, index, 60_000));
+    assert_eq!(grant(&mut world, &[(session, 2)]), [32, 33]);
+}
+
+#[test]
+fn session_that_keeps_asking_hoards_nothing() {
+    let mut world = suite(1, 1_000);
+    let session = worker(&mut world, "w1", 2);
+    let granted: usize = (0..20).map(|_| grant(&mut world, &[(session, 2)]).len()).sum();
+    assert_eq!(granted, 96);
+}
+
+#[test]
+fn busy_session_joins_no_group() {
+    let mut world = World::with_run(options(), tests([[1; 10], [2; 10], [2; 10], [2; 10], [2; 10]].concat()));
+    let [one, two] = ["w1", "w2"].map(|name| worker(&mut world, name, 1));
+    assert_eq!(grant(&mut world, &[(one, 1), (two, 1)]), all(0..10));
+    assert_eq!(grant(&mut world, &[(one, 1)]), []);
+}
+
+#[test]
+fn only_long_tests_overtake_the_list() {
+    let mut world = World::with_run(options(), tests([0; 5]));
+    let session = worker(&mut world, "w1", 1);
+    grant(&mut world, &[(session, 5)]);
+    (0..).zip([5, 900, 3_000, 50, 4_000]).for_each(|(index, wall_ms)| pass(&mut world, index, wall_ms));
+    let open = OpenRun { run_id: "r2".into(), project: "p".into(), options: Some(options()), ..Default::default() };
+    world.apply(Kind::OpenRun(Box::new(open))).expect("opened");
+    world.apply(Kind::AddTasks(AddTasks { run_id: "r2".into(), seq: 0, tasks: tests([0; 5]) })).expect("added");
+    assert_eq!(grant(&mut world, &[(session, 5)]), [2, 4, 0, 1, 3]);
+}
+
+/// Returns the tasks that an idle worker gets from one that holds all. The first tests took these times; the next runs.
+fn recalled(groups: u32, taken_ms: &[u64]) -> Vec<u32> {
+    let mut world = suite(groups, 10);
+    let holder = worker(&mut world, "w1", 1);
+    grant(&mut world, &[(holder, 100)]);
+    (0..).zip(taken_ms).for_each(|(index, wall_ms)| pass(&mut world, index, *wall_ms));
+    let mut recalls = Recalls::default();
+    recalls.started(holder, world.lease(taken_ms.len() as u32).token);
+    let idle = worker(&mut world, "w2", 1);
+    let tokens = recalls.next(&world.state, &BTreeMap::from([(idle, 2)])).map_or_else(Vec::new, |recall| recall.tokens);
+    (taken_ms.len() as u32..groups * 10).filter(|index| tokens.contains(&world.lease(*index).token)).collect()
+}
+
+#[test]
+fn tests_move_only_if_they_outlast_the_setup() {
+    assert_eq!(recalled(1, &[]), [], "the setup may be running");
+    assert_eq!(recalled(1, &[5_000, 30]), []);
+    assert_eq!(recalled(1, &[5_000, 4_000]), all(6..10));
+}
+
+#[test]
+fn group_that_has_not_begun_moves_whole() {
+    assert_eq!(recalled(2, &[]), all(10..20));
+}
