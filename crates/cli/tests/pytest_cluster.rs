@@ -19,7 +19,7 @@ fn run(files: &[(String, &str)], counts: &str) -> Option<Vec<String>> {
     let line = format!("run --cluster {} --python {}", nodes.all(), python.display());
     let mut command = sandbox.muster(line.split(' '));
     command.current_dir(sandbox.path("project"));
-    sandbox.start_command("run", command).wait().exits(0).says(counts);
+    sandbox.start_command("run", command).wait().says(counts).exits(i32::from(counts.contains("failed")));
     Some(sandbox.lines("noted"))
 }
 
@@ -60,4 +60,22 @@ class TestShop:
     let files: Vec<_> = (0..8).map(|number| (format!("test_{number}.py"), module)).collect();
     let Some(setups) = run(&files, "1600 selected = 1600 passed") else { return };
     assert_eq!(setups.len(), 8);
+}
+
+/// The second test passes without the first. So another worker must not confirm its failure alone.
+#[test]
+fn failure_is_confirmed_after_the_earlier_tests() {
+    let module = "\
+import os
+
+class TestShop:
+    @classmethod
+    def setup_class(cls): pass
+    def test_closes(self): os.environ['SHOP'] = 'closed'
+    def test_is_open(self):
+        with open('$NOTED', 'a') as file: file.write('looked\\n')
+        assert 'SHOP' not in os.environ
+";
+    let Some(looked) = run(&[("test_a.py".into(), module)], "2 selected = 1 passed + 1 failed") else { return };
+    assert_eq!(looked.len(), 2);
 }

@@ -36,7 +36,7 @@ pub const RESERVED_NAMES_MAX: usize = 10_000;
 pub const SESSION_LEASES_MAX: u32 = 4_096;
 /// Grants in one plan.
 pub const PLAN_GRANTS_MAX: usize = 4_096;
-/// Tests of a suite's group that a session gets at once.
+/// Tests of a suite's group or file that a session gets at once.
 pub const STRETCH_TASKS_MAX: u32 = 512;
 /// The same while the length of no test is known.
 pub const STRETCH_UNKNOWN_TASKS_MAX: u32 = 32;

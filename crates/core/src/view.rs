@@ -122,6 +122,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
     let spec = task.spec();
     let options = run.options();
     let batched = !spec.item.is_empty() && options.runner.as_ref().is_some_and(|runner| !runner.programs.is_empty());
+    let confirms = !spec.item.is_empty() && run.is_suite() && run.suspicion(at.index).is_some();
     Some(LeaseMessage {
         task: Some(at),
         token: held.token,
@@ -136,6 +137,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         group: spec.group,
         isolate: task.goes_alone(),
         batched,
+        confirms,
         group_goes_on: task.group() > 0 && state.index.has_ready_of_group(at.run, task.group()),
         holds: state.session(held.session).map_or_else(Vec::new, |session| held_by(session, task)),
     })

@@ -61,6 +61,15 @@ fn one_credit_brings_a_group() {
 }
 
 #[test]
+fn one_credit_brings_a_file() {
+    let named = |(index, test): (usize, TaskSpec)| TaskSpec { name: format!("{}.py::t{index}", index / 10), ..test };
+    let mut world = World::with_run(options(), tests([0; 40]).into_iter().enumerate().map(named).collect());
+    let session = worker(&mut world, "w1", 2);
+    assert_eq!(grant(&mut world, &[(session, 1)]), all(0..10));
+    assert_eq!(grant(&mut world, &[(session, 11)]), all(10..30));
+}
+
+#[test]
 fn stretch_is_at_most_a_fair_share() {
     let mut world = suite(1, 12);
     let [one, two] = ["w1", "w2"].map(|name| worker(&mut world, name, 2));

@@ -320,6 +320,7 @@ impl<'a> Session<'a> {
             group: lease.group,
             isolate: lease.isolate,
             group_goes_on: lease.group_goes_on,
+            confirms: lease.confirms,
             expected_us: lease.expected_us,
             slots,
             gpus,

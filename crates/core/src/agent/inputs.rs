@@ -88,15 +88,16 @@ impl Agent {
         for run in leases.leases.iter().filter_map(|lease| lease.task).map(|task| task.run) {
             self.drained.remove(&run);
         }
+        let delivery = leases.leases.first().map_or(0, |lease| lease.token);
         for lease in leases.leases {
-            self.lease(now_ms, lease);
+            self.lease(now_ms, lease, delivery);
         }
         self.forget_contexts();
     }
 
-    fn lease(&mut self, now_ms: u64, lease: Lease) {
+    fn lease(&mut self, now_ms: u64, lease: Lease, delivery: u64) {
         let (token, run) = (lease.token, lease.task.unwrap_or_default().run);
-        if !self.book.take(lease) {
+        if !self.book.take(lease, delivery) {
             return;
         }
         if self.phase != Phase::Working {

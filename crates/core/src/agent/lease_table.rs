@@ -4,15 +4,21 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use muster_proto::v1::{AttemptReport, Lease, Outcome, TaskRef};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::limits::ENDED_TOKENS_MAX;
+use crate::schedule::file_of;
 
-/// A run and one of its groups. One slot works through its tests.
-type Lane = (u64, u32);
+/// Tests of a suite that one slot works through: the run, and the group or else a digest of the stretch.
+type Lane = (u64, u32, u64);
 
-fn lane_of(lease: &Lease) -> Option<Lane> {
-    let is_of_suite = !lease.item.is_empty() && !lease.batched;
-    (is_of_suite && lease.group > 0).then(|| (lease.task.unwrap_or_default().run, lease.group))
+/// `delivery` identifies the message that has brought the lease.
+fn lane_of(lease: &Lease, delivery: u64) -> Option<Lane> {
+    let run = lease.task.filter(|_| !lease.item.is_empty() && !lease.batched)?.run;
+    match lease.group {
+        0 => Some((run, 0, xxh3_64_with_seed(file_of(&lease.item)?.as_bytes(), delivery))),
+        group => Some((run, group, 0)),
+    }
 }
 
 /// A lease that the keeper has.
@@ -21,7 +27,6 @@ pub(super) struct HeldLease {
     pub(super) task: TaskRef,
     pub(super) grace_ms: u64,
     pub(super) expected_us: u64,
-    /// Its run and group, if it is a test of a suite's group.
     lane: Option<Lane>,
     /// Slots that the lease takes.
     pub(super) slots: u32,
@@ -45,7 +50,7 @@ pub(super) enum Stage {
 /// Every lease of the session that the worker still answers for.
 #[derive(Debug, Default)]
 pub(super) struct LeaseTable {
-    held: VecDeque<Lease>,
+    held: VecDeque<(Lease, Option<Lane>)>,
     given: BTreeMap<u64, HeldLease>,
     /// Tokens of the leases in `held`. This and the next fields spare each input a walk through thousands of leases.
     held_tokens: BTreeSet<u64>,
@@ -65,32 +70,33 @@ pub(super) struct LeaseTable {
 
 impl LeaseTable {
     /// Adds a lease. Returns `false` if it was delivered before.
-    pub(super) fn take(&mut self, lease: Lease) -> bool {
+    pub(super) fn take(&mut self, lease: Lease, delivery: u64) -> bool {
         let token = lease.token;
         let known = self.given.contains_key(&token)
             || self.reported.contains(&token)
             || self.ended.contains(&token)
             || !self.held_tokens.insert(token);
         if !known {
-            lane_of(&lease).into_iter().for_each(|lane| *self.lanes.entry(lane).or_default() += 1);
-            self.held.push_back(lease);
+            let lane = lane_of(&lease, delivery);
+            lane.into_iter().for_each(|lane| *self.lanes.entry(lane).or_default() += 1);
+            self.held.push_back((lease, lane));
         }
         !known
     }
 
     /// Returns the next lease for the keeper.
     pub(super) fn next_held(&self) -> Option<&Lease> {
-        self.held.front()
+        self.held.front().map(|(lease, _)| lease)
     }
 
     /// Moves the next lease to the keeper, where it takes `slots` slots.
     pub(super) fn give(&mut self, slots: u32) -> Option<Lease> {
-        let lease = self.held.pop_front()?;
+        let (lease, lane) = self.held.pop_front()?;
         let given = HeldLease {
             task: lease.task.unwrap_or_default(),
             grace_ms: lease.grace_ms,
             expected_us: lease.expected_us,
-            lane: lane_of(&lease),
+            lane,
             slots,
             stage: Stage::Waiting,
             stopped_as: None,
@@ -105,17 +111,17 @@ impl LeaseTable {
     /// Removes a lease that was never given to the keeper.
     pub(super) fn take_back(&mut self, token: u64) -> Option<Lease> {
         self.held_tokens.take(&token)?;
-        let at = self.held.iter().position(|lease| lease.token == token)?;
-        let lease = self.held.remove(at)?;
-        leave(&mut self.lanes, lane_of(&lease));
+        let at = self.held.iter().position(|(lease, _)| lease.token == token)?;
+        let (lease, lane) = self.held.remove(at)?;
+        leave(&mut self.lanes, lane);
         Some(lease)
     }
 
     /// Removes all leases that were never given to the keeper.
     pub(super) fn take_back_all(&mut self) -> Vec<Lease> {
         self.held_tokens.clear();
-        self.held.iter().for_each(|lease| leave(&mut self.lanes, lane_of(lease)));
-        self.held.drain(..).collect()
+        self.held.iter().for_each(|(_, lane)| leave(&mut self.lanes, *lane));
+        self.held.drain(..).map(|(lease, _)| lease).collect()
     }
 
     pub(super) fn given(&self) -> impl ExactSizeIterator<Item = (u64, &HeldLease)> {
@@ -210,7 +216,7 @@ impl LeaseTable {
 
     /// Returns true if a lease of this run is queued.
     pub(super) fn holds_of_run(&self, run: u64) -> bool {
-        self.held.iter().any(|lease| lease.task.is_some_and(|task| task.run == run))
+        self.held.iter().any(|(lease, _)| lease.task.is_some_and(|task| task.run == run))
     }
 
     /// Returns true if a lease of this run is queued or given to the keeper.

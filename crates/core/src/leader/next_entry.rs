@@ -15,7 +15,7 @@ use super::limits::{ENTRIES_IN_FLIGHT_MAX, ENTRY_BYTES_MAX, ENTRY_CALLERS_BYTES_
 use super::pending::{Origin, Taken};
 use super::{Caller, Leader, Level, Notice, Now, Recall, deadlines};
 use crate::planted::{self, Bug};
-use crate::state::Session;
+use crate::state::{Run, Session};
 use crate::{State, schedule};
 
 /// Limits of entries. The simulator varies them, so that small runs reach them.
@@ -114,7 +114,7 @@ impl<C: Caller> Leader<C> {
         }
         let credits = self.credits();
         let rides_along = !self.pending.is_empty() || self.time_is_due;
-        let starves = |id: &u64| state.session(*id).is_some_and(Session::has_no_spare_work);
+        let starves = |id: &u64| state.session(*id).is_some_and(|session| may_starve(state, session));
         if !credits.keys().any(|id| rides_along || starves(id)) {
             return;
         }
@@ -154,4 +154,10 @@ impl<C: Caller> Leader<C> {
             self.send(session, Message::Revoke(Revoke { tokens, kill_running: false }));
         }
     }
+}
+
+/// Returns true if a slot may have no next task. In a suite, all leases may wait behind one test.
+fn may_starve(state: &State, session: &Session) -> bool {
+    let run = || state.run(session.leases().next()?.1.run);
+    session.taken_slots() <= session.slots() || run().is_some_and(Run::is_suite)
 }

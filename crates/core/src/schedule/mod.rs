@@ -19,7 +19,7 @@
 //! 3. the last task of a group that others have begun, so that the end of a run keeps everybody busy; unless the
 //!    run's groups are pinned.
 //!
-//! In a suite, each such grant brings a [`stretch`] of the group. Only a session with an idle slot joins a group that
+//! In a suite, each such grant brings a [`stretch`] of a group or file. Only a session with an idle slot joins a group that
 //! others have begun. It then comes before them, and takes the next tests instead of the last.
 //!
 //! [`grant_ahead`] grants tasks that are only being added, where nothing else waits.
@@ -37,12 +37,14 @@ use std::collections::BTreeMap;
 use muster_proto::v1::{Grant, TaskRef};
 
 use crate::State;
-use crate::limits::{PLAN_GRANTS_MAX, STRETCH_WORK_US};
+use crate::limits::PLAN_GRANTS_MAX;
 pub use grant_ahead::grant_ahead;
 pub(crate) use grant_ahead::idle_slots;
 
 use demand::Demand;
 use place::Rooms;
+use stretch::Stretch;
+pub(crate) use stretch::file_of;
 pub(crate) use work::has_stretches;
 use work::{Pick, Work};
 
@@ -99,7 +101,7 @@ impl<'a> Plan<'a> {
 
     /// Returns an idle session for a stretch that would wait in its own session.
     fn idler_than(&self, room: usize, own: Pick) -> Option<usize> {
-        self.work.stretch_max(own.queue.0, own.group).filter(|_| !self.rooms.is_idle(room))?;
+        self.work.stretch(own.queue.0, own.group).filter(|_| !self.rooms.is_idle(room))?;
         self.rooms.best_for(own.queue, &self.work, |other| other.is_idle())
     }
 
@@ -116,7 +118,7 @@ impl<'a> Plan<'a> {
     /// Takes the last task of a group that another session has begun. Returns `false` if there is none to take.
     fn steal(&mut self) -> bool {
         while let Some(pick) = self.work.most_due_stolen() {
-            let is_stretch = self.work.stretch_max(pick.queue.0, pick.group).is_some();
+            let is_stretch = self.work.stretch(pick.queue.0, pick.group).is_some();
             if let Some(room) = self.rooms.best_for(pick.queue, &self.work, |room| room.is_idle() || !is_stretch) {
                 self.grant(room, pick);
                 return true;
@@ -129,19 +131,18 @@ impl<'a> Plan<'a> {
     /// Grants a task. The session also gets the rest of its whole group or its stretch, however many leases it asked for.
     fn grant(&mut self, room: usize, pick: Pick) {
         self.grant_one(room, pick);
-        let group = (self.work.run(pick.queue), pick.group);
-        let (tasks_max, us_max) = match self.work.stretch_max(pick.queue.0, pick.group) {
-            Some(tasks_max) => (tasks_max as usize, STRETCH_WORK_US),
-            None if self.work.is_whole(pick.queue, pick.group) => (PLAN_GRANTS_MAX, u64::MAX),
+        let Stretch { tasks_max, us_max } = match self.work.stretch(pick.queue.0, pick.group) {
+            Some(stretch) => stretch,
+            None if self.work.is_whole(pick.queue, pick.group) => Stretch { tasks_max: u32::MAX, us_max: u64::MAX },
             None => return,
         };
-        let end = PLAN_GRANTS_MAX.min(self.grants.len() - 1 + tasks_max);
-        // The first test does not count: its time includes the setup.
-        let mut us = 0u64;
+        let end = PLAN_GRANTS_MAX.min((self.grants.len() - 1).saturating_add(tasks_max as usize));
+        // The time of a group's first test includes the setup, which a shorter stretch would not save.
+        let (mut last, mut us) = (pick, if pick.group == 0 { self.work.expected_us(pick) } else { 0 });
         while self.grants.len() < end
-            && let Some(next) = self.rooms.more_of(room, group, &self.work)
+            && let Some(next) = self.rooms.more_after(room, last, &self.work)
         {
-            us = us.saturating_add(self.work.expected_us(next));
+            (last, us) = (next, us.saturating_add(self.work.expected_us(next)));
             if us > us_max {
                 return;
             }

@@ -248,12 +248,15 @@ impl<'a> Rooms<'a> {
         opened
     }
 
-    /// Returns the next task of a group after the session was granted one of it, even if it has no credits left.
-    pub(super) fn more_of(&self, at: usize, group: GroupKey, work: &Work<'_>) -> Option<Pick> {
-        let room = &self.rooms[at];
-        let open = room.open.get(&group).filter(|_| room.leases_left > 0 && room.trust == Trust::Full)?;
-        let can_go = |fit: Option<&Fit>| room.fits(fit) && self.locks_are_free(fit);
-        let queues = work.queues_of(group).filter(|queue| can_go(work.fit(*queue)));
+    /// Returns the task that continues the group or file of a granted one, even if the session has no credits left.
+    pub(super) fn more_after(&self, at: usize, pick: Pick, work: &Work<'_>) -> Option<Pick> {
+        let room = Some(&self.rooms[at]).filter(|room| room.leases_left > 0 && room.trust == Trust::Full)?;
+        let can_go = |queue: &QueueId| room.fits(work.fit(*queue)) && self.locks_are_free(work.fit(*queue));
+        if pick.group == 0 {
+            return work.next_in_file(pick).filter(|next| can_go(&next.queue));
+        }
+        let group = (work.run(pick.queue), pick.group);
+        let (open, queues) = (room.open.get(&group)?, work.queues_of(group).filter(can_go));
         queues.filter_map(|queue| work.next_of(queue, group.1, open.span, room.session.id())).min()
     }
 
@@ -362,7 +365,7 @@ impl<'a> SessionCapacity<'a> {
             // A session asks while a slot lacks a group. If there is no other, its slots share this one.
             let sharing = self.session.slots().saturating_sub(self.session.groups.len() as u32) + 1;
             let most =
-                work.stretch_max(line, group).map(|most| most.saturating_mul(sharing).saturating_add(self.asked));
+                work.stretch(line, group).map(|most| most.tasks_max.saturating_mul(sharing).saturating_add(self.asked));
             if most.is_some_and(|most| open.leases >= most) {
                 return None;
             }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque, btree_set};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 
 use super::share::{RunDue, Shares};
-use super::stretch;
+use super::stretch::{Stretch, file_of};
 use super::turns::{Order, Turns};
 use crate::State;
 use crate::state::groups::GroupKey;
@@ -310,11 +310,18 @@ impl<'a> Work<'a> {
         stays_whole(self.lines[line].run, group)
     }
 
-    /// Returns the largest number of tests of this group that a session gets at once; `None` if it has no stretches.
-    pub(super) fn stretch_max(&self, line: usize, group: u32) -> Option<u32> {
+    /// Returns the limits of a stretch of this group, or of a file if the group is 0; `None` if there are no stretches.
+    pub(super) fn stretch(&self, line: usize, group: u32) -> Option<Stretch> {
         let run = self.lines[line].run;
         let slots = || self.state.sessions().map(|session| u64::from(session.slots())).sum();
-        has_stretches(run, group).then(|| stretch::tasks_max(run, *self.all_slots.get_or_init(slots)))
+        has_stretches(run, group).then(|| Stretch::of(run, *self.all_slots.get_or_init(slots)))
+    }
+
+    /// Returns the next task without a group, if it follows this one in its file.
+    pub(super) fn next_in_file(&self, pick: Pick) -> Option<Pick> {
+        let key = self.single(pick.queue).filter(|key| key.3 == pick.index + 1)?;
+        let file = |index| self.lines[pick.queue.0].run.task(index).map(|task| file_of(task.name()));
+        (file(pick.index) == file(key.3)).then_some(Pick { due: (pick.due.0, key), index: key.3, ..pick })
     }
 
     pub(super) fn expected_us(&self, pick: Pick) -> u64 {
@@ -426,9 +433,9 @@ pub(super) fn stays_whole(run: &Run, group: u32) -> bool {
     group > 0 && (run.options().groups_pinned || group >= WHOLE_GROUP_MIN)
 }
 
-/// Returns true if the tests of a group are leased in [stretches](stretch).
+/// Returns true if the tests of a group, or those without one, are leased in [stretches](super::stretch).
 pub(crate) fn has_stretches(run: &Run, group: u32) -> bool {
-    group > 0 && run.is_suite() && !stays_whole(run, group)
+    run.is_suite() && !stays_whole(run, group)
 }
 
 impl<'a> Line<'a> {

@@ -316,7 +316,7 @@ class Runner:
         text = self.renderer.render(self.reports, note, entry.get("color"))
         if not doubtful:
             self.journal.keep(item, self.reports)
-        if self.sequence is not None and entry.get("in_order") and result["outcome"] == "passed":
+        if self.sequence is not None and entry.get("in_order") and not entry.get("confirms") and result["outcome"] == "passed":
             self.journal.keep_reordered(item.nodeid, self.sequence.can_repeat_all(entry["item"]))
         return result, text
 
@@ -343,6 +343,8 @@ class Runner:
 
     def missing_before(self, name):
         """What is listed before the test and did not run here, but for what has ended its process. How that ends is known already."""
+        if self.sequence is None:
+            return []
         directory = self.context.directory
         over = set(journal.died(directory)) if directory else set()
         before = [(each, self.tests[each]) for each in self.sequence.missing_before(name) if each not in over]

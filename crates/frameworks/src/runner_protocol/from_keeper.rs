@@ -71,6 +71,9 @@ pub struct Item {
     /// The test runs after all tests that are listed before it in its file.
     #[serde(default, skip_serializing_if = "is_default")]
     pub in_order: bool,
+    /// The test has failed on another worker, so a pass says nothing about its order.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub confirms: bool,
     /// The runner may answer that the test must run elsewhere.
     #[serde(default, skip_serializing_if = "is_default")]
     pub others: bool,

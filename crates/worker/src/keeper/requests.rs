@@ -24,6 +24,9 @@ impl Keeper {
                 if self.runs_one_at_a_time(&start) {
                     start.slots = u32::try_from(self.slots.len()).unwrap_or(u32::MAX);
                 }
+                if start.confirms {
+                    self.check_in_order(&mut start);
+                }
                 self.wait_for_slot(start, false);
             }
             keeper_request::Kind::Stop(stop) => self.stop(now, &stop)?,

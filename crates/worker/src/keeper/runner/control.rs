@@ -48,9 +48,8 @@ impl Keeper {
                 return Ok(true);
             }
             if runner.fed.iter().any(|start| start.token == stop.token) {
-                if !stop.unstarted_only {
-                    self.runners.revoked.insert(stop.token);
-                }
+                let tokens = if stop.unstarted_only { &mut runner.wanted_back } else { &mut self.runners.revoked };
+                tokens.insert(stop.token);
                 return Ok(true);
             }
             if let Some(current) = runner.current.iter_mut().find(|current| current.start.token == stop.token) {

@@ -20,6 +20,12 @@ fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
 }
 
 impl Keeper {
+    /// Lets a test run after the earlier tests of its file, in a new process. They may be the cause of its failure.
+    pub(in super::super) fn check_in_order(&mut self, start: &mut Start) {
+        start.isolate = true;
+        self.runners.doubtful.insert((run_of(start), start.token), false);
+    }
+
     /// Returns whether the check of a test shares its process with other files; `None` if the test is not in doubt.
     fn shares_check(&self, start: &Start) -> Option<bool> {
         self.runners.doubtful.get(&(run_of(start), start.token)).copied()

@@ -145,7 +145,8 @@ impl Keeper {
             .map(|(start, (output, metrics))| {
                 let in_order = self.runners.doubtful.contains_key(&(run, start.token));
                 let traceparent = self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start));
-                Item { token: start.token, item: start.item.clone(), output, metrics, in_order, others, traceparent }
+                let (token, item, confirms) = (start.token, start.item.clone(), start.confirms);
+                Item { token, item, output, metrics, in_order, confirms, others, traceparent }
             })
             .collect();
         let alone = runner.isolated || program.is_some_and(|program| program.alone);
@@ -255,6 +256,7 @@ impl Keeper {
             since_ms: now.monotonic_ms,
             told_drained: false,
             recalled: false,
+            wanted_back: BTreeSet::new(),
             keeps_process: origin != Origin::Forked,
             session_over_ms: None,
             claims: group.into_iter().collect(),

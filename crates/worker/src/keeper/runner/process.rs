@@ -111,6 +111,8 @@ pub(crate) struct Runner {
     pub(super) told_drained: bool,
     /// True if the runner was told to give back the tests that it has not begun, and has not answered yet.
     pub(super) recalled: bool,
+    /// Tokens of handed-over tests that the coordinator wants for another worker.
+    pub(super) wanted_back: BTreeSet<u64>,
     /// True if a new process could not replace the runner cheaply.
     pub(super) keeps_process: bool,
     /// Time when the framework ended its session. The runner executes no more tests after that.

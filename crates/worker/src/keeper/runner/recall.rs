@@ -6,6 +6,7 @@
 use std::io;
 
 use muster_frameworks::runner_protocol::KeeperMessage;
+use muster_proto::v1::Start;
 
 use super::super::state::{Keeper, Now, Slot};
 use super::process::Runner;
@@ -21,9 +22,10 @@ impl Keeper {
         let is_idle = |slot: &Slot| slot.is_free() || slot.runner.as_ref().is_some_and(Runner::is_free);
         // It would set up the fixtures of its session a second time.
         let has_torn_down = |other: &Runner| other.id != runner.id && other.keeps_process && other.told_drained;
-        let helps = (self.is_near_the_end(runner.run) || self.slots.iter().any(is_idle))
-            && !self.is_whole(runner.run)
-            && !self.runners_of(runner.run).any(has_torn_down);
+        let helps =
+            (self.is_near_the_end(runner.run) || !runner.wanted_back.is_empty() || self.slots.iter().any(is_idle))
+                && !self.is_whole(runner.run)
+                && !self.runners_of(runner.run).any(has_torn_down);
         helps.then_some(current.started_us / 1_000 + RECALL_MS)
     }
 
@@ -62,7 +64,11 @@ impl Keeper {
         let Some(runner) = self.slots[slot].runner.as_mut().filter(|runner| runner.recalled) else { return Ok(()) };
         let Some(first) = runner.fed.front().cloned() else { return Ok(()) };
         runner.group = runner.current.first().map_or(first.group, |current| current.start.group);
-        let unstarted = runner.fed.drain(..).collect();
+        let unstarted: Vec<Start> = runner.fed.drain(..).collect();
+        let wanted_back = std::mem::take(&mut runner.wanted_back);
+        self.runners
+            .revoked
+            .extend(unstarted.iter().map(|start| start.token).filter(|token| wanted_back.contains(token)));
         let place = self.place_in_suite(&first);
         self.slots[slot].runner.iter_mut().for_each(|runner| runner.at = Some(place.saturating_sub(1)));
         self.wait_again(unstarted)
