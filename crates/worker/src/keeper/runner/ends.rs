@@ -58,7 +58,7 @@ impl Keeper {
         let Some(runner) = &mut self.slots[slot].runner else { return exited };
         if runner.opening.token == current.start.token && runner.opening.group > 0 {
             runner.opening.us = wall_us;
-            self.runners.suites.observe_opening(runner.run, wall_us);
+            self.runners.suites.observe_opening(runner.run, runner.opening);
         } else {
             self.runners.suites.observe(runner.run, wall_us);
         }

@@ -42,8 +42,9 @@ pub(super) struct Pace {
 }
 
 impl Pace {
+    /// Returns the expected duration of a test. While nothing is known, two tests fill a batch.
     pub(super) fn of(&self, start: &Start) -> u64 {
-        if start.expected_us > 0 { start.expected_us } else { self.average_us.max(1) }
+        [start.expected_us, self.average_us].into_iter().find(|us| *us > 0).unwrap_or(STRETCH_US / 2)
     }
 
     /// Returns true if both tests belong to one group that is never divided.
@@ -84,7 +85,9 @@ struct Gap<'a> {
 /// Returns the first test of the best part of a gap to take over.
 fn taking_over(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Option<u64> {
     let last = others.iter().filter_map(|other| other.at).max();
-    let cut = |gap: Gap<'_>| gap.cut(pace, gap.owner.is_some_and(|owner| owner.at == last));
+    // Runners that have no test yet will divide the part again.
+    let parts = 2 + others.iter().filter(|other| other.at.is_none()).count() as u64;
+    let cut = |gap: Gap<'_>| gap.cut(pace, parts, parts == 2 && gap.owner.is_some_and(|owner| owner.at == last));
     let worth = |us: u64, from: u64| if Some(from) > own.at { us * STRETCH_AHEAD_FACTOR } else { us };
     let cuts = gaps(waiting, others).into_iter().filter_map(cut);
     cuts.max_by_key(|(us, from)| (worth(*us, *from), u64::MAX - from)).map(|(_, from)| from)
@@ -112,22 +115,23 @@ fn gaps<'a>(waiting: &'a Waiting, others: &[Stand]) -> Vec<Gap<'a>> {
 
 impl Gap<'_> {
     /// Returns the amount of work to take over, and the place to begin. It is all work if no other runner comes to it,
-    /// otherwise so much that both runners have equal work. A cut between two files is better than one between two
+    /// otherwise all but one of `parts` equal parts. A cut between two files is better than one between two
     /// groups. A cut between two tests is the last choice.
-    fn cut(&self, pace: Pace, is_last: bool) -> Option<(u64, u64)> {
+    fn cut(&self, pace: Pace, parts: u64, is_last: bool) -> Option<(u64, u64)> {
         let all_us: u64 = self.tests.iter().map(|(_, start)| pace.of(start)).sum();
         let Some(owner) = self.owner else { return Some((all_us.max(1), self.tests.first()?.0)) };
         let lead_us = (all_us + owner.busy_us) / STRETCH_LEAD_PARTS;
         // The runner at the end of the list should finish last, because it can only go back.
         let can_balance_later = is_last && self.tests.iter().all(|(_, start)| pace.of(start) <= lead_us);
-        let keeps_us = (all_us + owner.busy_us) / 2 - if can_balance_later { lead_us } else { 0 };
+        let keeps_us = (all_us + owner.busy_us) / parts - if can_balance_later { lead_us } else { 0 };
         // The owner of the gap is usually in the file of the next test.
         let mut file = self.tests.first().map(|(_, start)| file_of(start));
         let (mut before_us, mut group, mut opening_us) = (owner.busy_us, owner.group, owner.opening_us);
         let mut best: Option<(u64, u64, u64)> = None;
         for (index, start) in &self.tests {
             let divides = [group > 0 && group == start.group, file == Some(file_of(start))];
-            let worse_us = divides.iter().filter(|divides| **divides).count() as u64 * (all_us / 8 + STRETCH_CUT_US);
+            let worse_us =
+                divides.iter().filter(|divides| **divides).count() as u64 * (all_us / 4 / parts + STRETCH_CUT_US);
             if group != start.group {
                 opening_us = pace.of(start);
             }
@@ -156,7 +160,7 @@ fn batch(waiting: &Waiting, from: u64, others: &[Stand], pace: Pace) -> Vec<u64>
     let (mut taken, mut taken_us) = (Vec::new(), 0);
     for (index, start) in waiting.range(from..until) {
         let most = if start.expected_us > 0 { STRETCH_TESTS_MAX } else { STRETCH_UNKNOWN_TESTS_MAX };
-        let us = if start.expected_us == 0 && pace.average_us == 0 { STRETCH_US / 2 } else { pace.of(start) };
+        let us = pace.of(start);
         if !taken.is_empty() && (taken.len() >= most || taken_us + us > STRETCH_US) {
             break;
         }
@@ -203,6 +207,12 @@ mod tests {
         assert_eq!(first(&even(100, |_| 0), Stand::default(), &[at(0, 0)]), Some(44));
         let long_last = suite(&[(0, 1_000, 0), (1, 1_000, 0), (2, 1_000, 0), (3, 90_000, 0)]);
         assert_eq!(first(&long_last, Stand::default(), &[at(0, 0)]), Some(3));
+    }
+
+    #[test]
+    fn new_runners_get_equal_parts() {
+        let coming = Stand::default();
+        assert_eq!(first(&even(120, |_| 0), coming, &[at(0, 0), coming, coming, coming, coming]), Some(21));
     }
 
     #[test]

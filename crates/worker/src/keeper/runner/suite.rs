@@ -10,7 +10,7 @@ use super::super::attempt::not_started;
 use super::super::needs::Needs;
 use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
-use super::process::{Current, Runner, Stage, Template};
+use super::process::{Current, Opening, Runner, Stage, Template};
 use super::stretch::{self, Pace, Stand, Waiting};
 use crate::limits::{QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LOW, SUITE_TURN_MS};
 
@@ -29,8 +29,8 @@ struct Suite {
     one_runner: bool,
     /// First index of each group that stays whole.
     begins: BTreeMap<u32, u32>,
-    /// Duration of the latest test with which a runner began a group.
-    opening_us: u64,
+    /// The latest test with which a runner has begun a group.
+    opening: Opening,
     /// Number of runners that were made for the suite.
     runners: usize,
 }
@@ -107,12 +107,14 @@ impl Suites {
 
     /// Returns the expected duration of a test with which a runner begins its group.
     pub(super) fn opening_us(&self, start: &Start) -> u64 {
-        let latest_us = || self.known.get(&start.task.unwrap_or_default().run).map_or(0, |suite| suite.opening_us);
-        if start.expected_us > 0 { start.expected_us } else { latest_us() }
+        let latest = self.known.get(&start.task.unwrap_or_default().run).map(|suite| suite.opening);
+        // In history, only the test that began the group has the time of the setup.
+        let latest = latest.filter(|latest| start.expected_us == 0 || latest.group == start.group);
+        start.expected_us.max(latest.map_or(0, |latest| latest.us))
     }
 
-    pub(super) fn observe_opening(&mut self, run: u64, wall_us: u64) {
-        self.known.entry(run).and_modify(|suite| suite.opening_us = wall_us);
+    pub(super) fn observe_opening(&mut self, run: u64, opening: Opening) {
+        self.known.entry(run).and_modify(|suite| suite.opening = opening);
     }
 
     /// Records the duration of a test of the run.
@@ -410,6 +412,9 @@ fn stand(runner: &Runner, pace: Pace, now: Now) -> Stand {
     let fed_us: u64 = runner.fed.iter().map(|start| pace.of(start)).sum();
     let left_us = |current: &Current| {
         let ran_us = now.monotonic_us.saturating_sub(current.started_us);
+        if current.start.token == runner.opening.token && runner.opening.group > 0 {
+            return runner.opening.us.abs_diff(ran_us);
+        }
         // A test that takes longer than expected is assumed to be half done.
         pace.of(&current.start).checked_sub(ran_us).unwrap_or(ran_us)
     };

@@ -131,6 +131,10 @@ impl Keeper {
             return;
         }
         (runner.wants, runner.takes) = (true, items);
+        if runner.is_idle() && runner.told_drained {
+            // It has torn down what its group shares.
+            runner.opening.group = 0;
+        }
         if !runner.current.is_empty() {
             runner.holds_since_ms = Some(now.monotonic_ms);
             slot.attempt.iter_mut().for_each(|process| process.unlimit());
