@@ -68,8 +68,8 @@ pub const CONTEXTS_TOLD_MAX: usize = 512;
 /// Maximum number of ended runs that are reported to a reconnecting worker, newest first.
 pub const RUNS_ENDED_TOLD_MAX: usize = 1_024;
 
-/// Number of earlier tasks that are read to estimate the setup of a group.
-pub const MOVING_LOOKS_BACK_MAX: u32 = 512;
+/// Number of tasks on each side of a lease that are read to estimate the setup of its group.
+pub const MOVING_NEIGHBOURS_MAX: u32 = 512;
 /// A setup that takes at most this long never keeps tests of its group from moving to an idle worker.
 pub const MOVING_SETUP_CHEAP_US: u64 = 100_000;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use muster_proto::v1::TaskResult;
 
-use super::limits::{MOVING_LOOKS_BACK_MAX, MOVING_SETUP_CHEAP_US};
+use super::limits::{MOVING_NEIGHBOURS_MAX, MOVING_SETUP_CHEAP_US};
 use crate::state::{Run, Task};
 
 /// The waiting tests of a group that should move.
@@ -20,7 +20,8 @@ pub(super) enum Move {
 /// known to run.
 pub(super) fn of(run: &Run, group: u32, held: &BTreeSet<u32>, has_started: bool) -> Option<Move> {
     let (first, last) = (held.first()?, held.last()?);
-    let near = (first.saturating_sub(MOVING_LOOKS_BACK_MAX)..=*last).filter_map(|index| run.task(index));
+    let last = first.saturating_add(MOVING_NEIGHBOURS_MAX).min(*last);
+    let near = (first.saturating_sub(MOVING_NEIGHBOURS_MAX)..=last).filter_map(|index| run.task(index));
     let tasks: Vec<&Task> = near.filter(|task| task.group() == group).collect();
     let taken: Vec<u64> = tasks.iter().copied().filter_map(taken_us).collect();
     if taken.is_empty() && !has_started {
