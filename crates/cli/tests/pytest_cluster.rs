@@ -14,7 +14,7 @@ fn run(files: &[(String, &str)], counts: &str) -> Option<Vec<String>> {
     sandbox.write("project/pytest.ini", "[pytest]\n");
     let noted = sandbox.path("noted");
     for (name, text) in files {
-        sandbox.write(&format!("project/{name}"), &text.replace("$NOTED", &noted.to_string_lossy()));
+        sandbox.write(&format!("project/{name}"), text.replace("$NOTED", &noted.to_string_lossy()));
     }
     let line = format!("run --cluster {} --python {}", nodes.all(), python.display());
     let mut command = sandbox.muster(line.split(' '));

@@ -29,7 +29,7 @@ pub(super) fn of(run: &Run, group: u32, held: &BTreeSet<u32>, has_started: bool)
     }
     // The first test includes the setup.
     let (opening, rest) = tasks.split_first()?;
-    let known_us = |task: &Task| taken_us(task).or((task.expected_us > 0).then_some(task.expected_us));
+    let known_us = |task: &Task| taken_us(task).or_else(|| (task.expected_us > 0).then_some(task.expected_us));
     let shortest_us = rest.iter().copied().filter_map(known_us).min()?;
     let setup_us = known_us(opening)?.saturating_sub(shortest_us);
     let latest_us = taken.last().copied().unwrap_or(shortest_us);

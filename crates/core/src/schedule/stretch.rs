@@ -21,7 +21,7 @@ impl Stretch {
         let left = run.ledger.pending + run.ledger.leased;
         let expected_us = run.expected_left_us.checked_div(left.saturating_sub(run.unknown_left));
         let average_us = expected_us.or_else(|| run.task_time_us.checked_div(run.finished_count()));
-        let by_time = average_us.map_or(STRETCH_UNKNOWN_TASKS_MAX.into(), |us| STRETCH_WORK_US / us.max(1));
+        let by_time = average_us.map_or_else(|| STRETCH_UNKNOWN_TASKS_MAX.into(), |us| STRETCH_WORK_US / us.max(1));
         let most = by_time.min(left.div_ceil(slots.max(1)));
         Self {
             tasks_max: u32::try_from(most).unwrap_or(u32::MAX).clamp(1, STRETCH_TASKS_MAX),
