@@ -122,7 +122,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
     let spec = task.spec();
     let options = run.options();
     let batched = !spec.item.is_empty() && options.runner.as_ref().is_some_and(|runner| !runner.programs.is_empty());
-    let confirms = !spec.item.is_empty() && run.is_suite() && run.suspicion(at.index).is_some();
+    let confirms = !spec.item.is_empty() && run.is_suite() && run.suspicion(at.index).is_some() && !task.goes_alone();
     Some(LeaseMessage {
         task: Some(at),
         token: held.token,
