@@ -12,6 +12,7 @@ pub mod agent;
 mod apply;
 pub mod cause;
 pub mod chunked;
+mod company;
 pub mod effect;
 pub mod explain;
 pub mod fault;

@@ -8,8 +8,8 @@ use muster_proto::v1::{
 };
 
 use crate::State;
-use crate::cause;
 use crate::state::{Circuit, Phase, Run, Session, Task, Tenant};
+use crate::{cause, company};
 
 /// Returns the summary of a run, without its tasks.
 pub fn run_summary(run: &Run) -> RunSummary {
@@ -122,7 +122,9 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
     let spec = task.spec();
     let options = run.options();
     let batched = !spec.item.is_empty() && options.runner.as_ref().is_some_and(|runner| !runner.programs.is_empty());
-    let confirms = !spec.item.is_empty() && run.is_suite() && run.suspicion(at.index).is_some() && !task.goes_alone();
+    let is_doubted = !spec.item.is_empty() && company::needs_check(run, at.index, task);
+    let company = if is_doubted { company::of(run, at.index, &spec.item) } else { Vec::new() };
+    let confirms = is_doubted && (run.is_suite() || !company.is_empty());
     Some(LeaseMessage {
         task: Some(at),
         token: held.token,
@@ -138,6 +140,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         isolate: task.goes_alone(),
         batched,
         confirms,
+        company,
         group_goes_on: task.group() > 0 && state.index.has_ready_of_group(at.run, task.group()),
         holds: state.session(held.session).map_or_else(Vec::new, |session| held_by(session, task)),
     })

@@ -7,6 +7,7 @@
 
 mod adapter;
 mod child;
+mod company;
 mod go;
 mod libtest;
 mod limits;

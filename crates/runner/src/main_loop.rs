@@ -5,8 +5,9 @@ use std::ffi::OsString;
 use std::io;
 
 use muster_frameworks::adapter::Dialect;
-use muster_frameworks::runner_protocol::{Batch, Hello, KeeperMessage, RunnerMessage};
+use muster_frameworks::runner_protocol::{Batch, Hello, Item, KeeperMessage, Program, RunnerMessage};
 
+use crate::company::Company;
 use crate::libtest::Libtest;
 use crate::limits::BATCH_ITEMS_MAX;
 use crate::link::Link;
@@ -25,6 +26,7 @@ pub(crate) fn run() -> io::Result<()> {
         dir: var("MUSTER_RUNNER_DIR")?.into(),
         id,
         slots: var("MUSTER_SLOTS")?.to_str().and_then(|slots| slots.parse().ok()).unwrap_or(1),
+        company: None,
     };
     let (key, pid) = (key.to_string_lossy().into_owned(), std::process::id().cast_signed());
     runner.link.say(&RunnerMessage::Hello(Hello { role: "runner".into(), id, key, pid }))?;
@@ -49,7 +51,7 @@ impl Runner {
                     Some(other) => return Err(io::Error::other(format!("a message for a template: {other:?}"))),
                 }
             };
-            let Batch { items, program, alone } = batch;
+            let Batch { items, program, alone, company } = batch;
             let program = program.ok_or_else(|| io::Error::other("the program of the tests is unknown"))?;
             let program = match muster_frameworks::described::resolve(program) {
                 Ok(program) => program,
@@ -58,16 +60,28 @@ impl Runner {
                     continue;
                 }
             };
-            if let Some(dialect) = Dialect::read(&program.dialect) {
-                adapter::execute(self, &program, &dialect, alone, items)?;
+            if company.is_empty() {
+                self.execute(&mut libtest, &program, alone, items)?;
                 continue;
             }
-            match program.dialect.as_str() {
-                "libtest" => libtest.execute(self, &program, alone, items)?,
-                "go" => go::execute(self, &program, alone, items)?,
-                "exit-code" => libtest.execute_by_exit_code(self, &program, alone, items)?,
-                other => return Err(io::Error::other(format!("program {}: unknown dialect {other:?}", program.name))),
-            }
+            let dir = self.dir.join(format!("company{}", self.id));
+            let (company, items) = Company::gather(&dir, &program.name, &company, items)?;
+            self.company = Some(company);
+            self.execute(&mut libtest, &program, false, items)?;
+            let waited = self.company.take().map(Company::over).transpose()?;
+            waited.into_iter().flatten().try_for_each(|result| self.ended(result))?;
+        }
+    }
+
+    fn execute(&mut self, libtest: &mut Libtest, program: &Program, alone: bool, items: Vec<Item>) -> io::Result<()> {
+        if let Some(dialect) = Dialect::read(&program.dialect) {
+            return adapter::execute(self, program, &dialect, alone, items);
+        }
+        match program.dialect.as_str() {
+            "libtest" => libtest.execute(self, program, alone, items),
+            "go" => go::execute(self, program, alone, items),
+            "exit-code" => libtest.execute_by_exit_code(self, program, alone, items),
+            other => Err(io::Error::other(format!("program {}: unknown dialect {other:?}", program.name))),
         }
     }
 }

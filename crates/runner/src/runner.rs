@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use muster_frameworks::runner_protocol::{Item, RunnerMessage, TestResult};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+use crate::company::Company;
 use crate::link::Link;
 use crate::printed::Printed;
 use crate::unrunnable::not_here;
@@ -31,6 +32,8 @@ pub(crate) struct Runner {
     pub(crate) id: u64,
     /// Number of slots of the worker.
     pub(crate) slots: usize,
+    /// Set while a batch runs with companions.
+    pub(crate) company: Option<Company>,
 }
 
 impl Runner {
@@ -59,7 +62,7 @@ impl Runner {
 
     /// Reports that a test begins.
     pub(crate) fn begins(&mut self, token: u64) -> io::Result<()> {
-        self.link.say(&RunnerMessage::Start { token })
+        self.link.say(&if self.company.is_some() { Company::begins(token) } else { RunnerMessage::Start { token } })
     }
 
     /// Reports the result of a test. The output of the process during the test is not included. The dialect adds the
@@ -68,7 +71,11 @@ impl Runner {
         (result.stdio_bytes, result.stdio_other) = (Some(self.printed.told()), true);
         // The keeper would count the time that the test waited in its batch.
         result.wall_us.get_or_insert(0);
-        self.link.say(&RunnerMessage::Result(Box::new(result)))
+        let message = match &mut self.company {
+            Some(company) => company.ended(result),
+            None => RunnerMessage::Result(Box::new(result)),
+        };
+        self.link.say(&message)
     }
 
     /// Returns true if the keeper has sent an unrequested message. With it, the keeper ends what runs.
@@ -94,6 +101,6 @@ pub(crate) fn with_keeper() -> (Runner, tempfile::TempDir, std::os::unix::net::U
     let path = dir.path().join("printed");
     std::fs::write(&path, "").expect("writable");
     let printed = Printed::open(&path).expect("it is there");
-    let runner = Runner { link: Link::of(ours), printed, dir: dir.path().to_owned(), id: 1, slots: 2 };
+    let runner = Runner { link: Link::of(ours), printed, dir: dir.path().to_owned(), id: 1, slots: 2, company: None };
     (runner, dir, keepers)
 }

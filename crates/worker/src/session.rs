@@ -321,6 +321,7 @@ impl<'a> Session<'a> {
             isolate: lease.isolate,
             group_goes_on: lease.group_goes_on,
             confirms: lease.confirms,
+            company: lease.company,
             expected_us: lease.expected_us,
             slots,
             gpus,

@@ -54,6 +54,9 @@ pub struct Batch {
     /// Each test needs its own process.
     #[serde(default, skip_serializing_if = "is_default")]
     pub alone: bool,
+    /// Names of the program's tests among which these tests run, in listed order.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub company: Vec<String>,
 }
 
 /// A test to run.
@@ -71,7 +74,7 @@ pub struct Item {
     /// The test runs after all tests that are listed before it in its file.
     #[serde(default, skip_serializing_if = "is_default")]
     pub in_order: bool,
-    /// The test has failed on another worker, so a pass says nothing about its order.
+    /// The test has crashed, or failed on another worker, so a pass says nothing about its order.
     #[serde(default, skip_serializing_if = "is_default")]
     pub confirms: bool,
     /// The runner may answer that the test must run elsewhere.

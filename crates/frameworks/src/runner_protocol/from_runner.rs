@@ -39,6 +39,8 @@ pub enum RunnerMessage {
         /// Token of its lease.
         token: u64,
     },
+    /// A test of the batch's company has begun or ended.
+    Companion {},
     /// A runner has dropped the tests that it had not begun.
     Recalled {
         /// One of them whose start it had already announced.
@@ -135,6 +137,9 @@ pub struct TestResult {
     /// How the program of a suspect test ended, if nothing outside has ended it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub crash: String,
+    /// The failure is that of the program, after its tests. Only the runner needs to know.
+    #[serde(skip)]
+    pub after_tests: bool,
     /// Reason why the framework has ended its session; no more tests may run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stop: String,

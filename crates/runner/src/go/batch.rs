@@ -303,7 +303,7 @@ impl<'a> BatchProcess<'a> {
         let message = format!("after its tests, the program ended with {}{}", how(end), self.why());
         let outcome = if end.code.is_some() { Outcome::Failed } else { Outcome::Crashed };
         let before = result.output_bytes;
-        let mut spoilt = ended_with(TestResult { outcome, message, ..result }, end);
+        let mut spoilt = ended_with(TestResult { outcome, message, after_tests: true, ..result }, end);
         held.keep(item, &mut spoilt);
         spoilt.output_bytes += before;
         spoilt

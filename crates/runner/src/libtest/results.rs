@@ -69,7 +69,7 @@ pub(super) fn how(end: End) -> String {
 pub(super) fn spoilt(result: TestResult, end: End) -> TestResult {
     let outcome = if end.code.is_some() { Outcome::Failed } else { Outcome::Crashed };
     let message = format!("after its tests, the program ended with {}", how(end));
-    ended_with(TestResult { outcome, message, ..result }, end)
+    ended_with(TestResult { outcome, message, after_tests: true, ..result }, end)
 }
 
 /// Adds to the result how the process ended that the test crashed.

@@ -24,7 +24,8 @@ impl Keeper {
                 if self.runs_one_at_a_time(&start) {
                     start.slots = u32::try_from(self.slots.len()).unwrap_or(u32::MAX);
                 }
-                if start.confirms {
+                // A program takes long, and a crash is most likely the test's own. So those tests run alone first.
+                if start.confirms && start.company.is_empty() && !start.isolate {
                     self.check_in_order(&mut start);
                 }
                 self.wait_for_slot(start, false);

@@ -1,8 +1,11 @@
 //! Tests that failed out of the listed order or beside other tests, and that run once more in that order.
 
+use std::collections::BTreeSet;
+
 use muster_proto::v1::Start;
 
 use super::super::state::{Keeper, Slot};
+use super::pick::program_of;
 use super::process::Runner;
 use super::stretch::file_of;
 use super::suite::ORDINARY;
@@ -15,12 +18,24 @@ fn index_of(start: &Start) -> u32 {
     start.task.unwrap_or_default().index
 }
 
+/// Returns the file or program whose tests a check repeats.
+fn scope_of(start: &Start) -> &str {
+    if start.company.is_empty() { file_of(start) } else { program_of(start) }
+}
+
+/// Returns the names of all tests that run in the check of these tests.
+pub(super) fn company_of(checked: &[Start]) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    checked.iter().flat_map(|start| &start.company).filter(|name| seen.insert(*name)).cloned().collect()
+}
+
 fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
     runner.current.iter().map(|current| &current.start).chain(&runner.fed).chain(&runner.reserved)
 }
 
 impl Keeper {
-    /// Lets a test run after the earlier tests of its file, in a new process. They may be the cause of its failure.
+    /// Lets a test run after the earlier tests of its file, or among those of its program, in a new process. They may be
+    /// the cause of its failure.
     pub(in super::super) fn check_in_order(&mut self, start: &mut Start) {
         start.isolate = true;
         self.runners.doubtful.insert((run_of(start), start.token), false);
@@ -33,7 +48,7 @@ impl Keeper {
 
     fn are_checked_together(&self, one: &Start, other: &Start) -> bool {
         let both = self.shares_check(one).zip(self.shares_check(other)).filter(|_| run_of(one) == run_of(other));
-        both.is_some_and(|shares| shares == (true, true) || file_of(one) == file_of(other))
+        both.is_some_and(|shares| shares == (true, true) || scope_of(one) == scope_of(other))
     }
 
     pub(super) fn runners_of(&self, run: u64) -> impl Iterator<Item = &Runner> {
@@ -44,7 +59,7 @@ impl Keeper {
     fn has_earlier_tests(&self, start: &Start, shares: bool) -> bool {
         let run = run_of(start);
         let mut open = self.runners_of(run).flat_map(held_by).chain(self.runners.suites.tests_of(run));
-        open.any(|other| index_of(other) < index_of(start) && (shares || file_of(other) == file_of(start)))
+        open.any(|other| index_of(other) < index_of(start) && (shares || scope_of(other) == scope_of(start)))
     }
 
     /// Returns true if a shared check waits only for other runners. It comes after all other tests, unless its result

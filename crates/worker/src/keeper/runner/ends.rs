@@ -96,7 +96,7 @@ impl Keeper {
         let in_order = runner.stopping && ((code, signal) == (0, 0) || is_whole);
         if process.is_forsaken() || (in_flight.is_empty() && in_order) {
             // The worker is dead, so the end is not recorded, or there is nothing to report.
-        } else if in_flight.is_empty() {
+        } else if in_flight.is_empty() && runner.companion_ms.is_none() {
             self.ended_between_tests(&runner, code, &how);
         }
         let alone = in_flight.len() == 1;

@@ -14,6 +14,7 @@ use super::super::attempt::spawn_failed;
 use super::super::needs::Needs;
 use super::super::spawn::Failure;
 use super::super::state::{Keeper, Now};
+use super::doubt::company_of;
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
 use super::process::{Opening, Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
@@ -150,8 +151,9 @@ impl Keeper {
             })
             .collect();
         let alone = runner.isolated || program.is_some_and(|program| program.alone);
+        let company = if items[0].in_order { company_of(&batch) } else { Vec::new() };
         let program = program.map(|program| Program::of(program_of(first), program));
-        let told = hub.tell(runner.id, &KeeperMessage::Run(Batch { items, program, alone }));
+        let told = hub.tell(runner.id, &KeeperMessage::Run(Batch { items, program, alone, company }));
         (runner.wants, runner.holds_since_ms, runner.group) = (false, None, group);
         runner.told_drained = false;
         runner.stay = Stay::default();
@@ -262,6 +264,7 @@ impl Keeper {
             claims: group.into_iter().collect(),
             stay: Stay::default(),
             gathers: Stay::default(),
+            companion_ms: None,
             stopping: false,
             stdio_path,
             stdio: None,

@@ -122,6 +122,8 @@ pub(crate) struct Runner {
     pub(super) stay: Stay,
     /// Time that the runner waits for the rest of a group that runs together.
     pub(super) gathers: Stay,
+    /// Time when a companion of its tests last began or ended, on the monotonic clock.
+    pub(super) companion_ms: Option<u64>,
     /// True if the runner was told to stop.
     pub(super) stopping: bool,
     /// File for the runner's output that its tests' capture does not catch.

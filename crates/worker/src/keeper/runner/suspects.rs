@@ -7,29 +7,33 @@ use std::collections::{BTreeMap, BTreeSet};
 use muster_frameworks::runner_protocol::{Outcome, TestResult};
 use muster_proto::v1::TaskRef;
 
-/// The crash of each run that no test has explained yet, and the indexes of the tests that have not run again.
+/// The crash of each run and program that no test has explained yet, and the indexes of the tests that have not run again.
 #[derive(Default)]
-pub(super) struct Suspects(BTreeMap<u64, (String, BTreeSet<u32>)>);
+pub(super) struct Suspects(BTreeMap<(u64, String), (String, BTreeSet<u32>)>);
 
 impl Suspects {
     /// Notes a result. Returns a failure in its place if all suspects have now passed alone.
-    pub(super) fn judge(&mut self, task: TaskRef, result: &TestResult) -> Option<TestResult> {
-        if !result.crash.is_empty() {
-            self.0.entry(task.run).or_insert_with(|| (result.crash.clone(), BTreeSet::new())).1.insert(task.index);
+    pub(super) fn judge(&mut self, task: TaskRef, program: &str, result: &TestResult) -> Option<TestResult> {
+        if self.0.is_empty() && result.crash.is_empty() {
+            return None;
         }
-        let (_, left) = self.0.get_mut(&task.run).filter(|_| result.outcome != Outcome::Suspect)?;
+        let key = (task.run, program.to_owned());
+        if !result.crash.is_empty() {
+            self.0.entry(key.clone()).or_insert_with(|| (result.crash.clone(), BTreeSet::new())).1.insert(task.index);
+        }
+        let (_, left) = self.0.get_mut(&key).filter(|_| result.outcome != Outcome::Suspect)?;
         let has_passed = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
         if !left.remove(&task.index) || (has_passed && !left.is_empty()) {
             return None;
         }
-        let (crash, _) = self.0.remove(&task.run)?;
+        let (crash, _) = self.0.remove(&key)?;
         let message =
             format!("its program ended with {crash} while it ran beside other tests; alone, each of them passes");
         has_passed.then(|| TestResult { outcome: Outcome::Failed, message, ..result.clone() })
     }
 
     pub(super) fn forget(&mut self, run: u64) {
-        self.0.remove(&run);
+        self.0.retain(|(of, _), _| *of != run);
     }
 }
 
@@ -41,9 +45,9 @@ mod tests {
     fn blamed(outcomes: [Outcome; 2]) -> [bool; 2] {
         let mut suspects = Suspects::default();
         let suspect = TestResult { outcome: Outcome::Suspect, crash: "signal 11".into(), ..TestResult::default() };
-        assert_eq!([0, 1].map(|index| suspects.judge(TaskRef::at(1, index), &suspect)), [None, None]);
+        assert_eq!([0, 1].map(|index| suspects.judge(TaskRef::at(1, index), "p", &suspect)), [None, None]);
         let alone = |index: u32| TestResult { outcome: outcomes[index as usize], ..TestResult::default() };
-        [0, 1].map(|index| suspects.judge(TaskRef::at(1, index), &alone(index)).is_some())
+        [0, 1].map(|index| suspects.judge(TaskRef::at(1, index), "p", &alone(index)).is_some())
     }
 
     #[test]

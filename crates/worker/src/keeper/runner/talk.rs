@@ -8,6 +8,7 @@ use muster_proto::v1::{KeeperStarted, Start, StopCause, keeper_event};
 use super::super::attempt::{Attempt, not_started};
 use super::super::complain;
 use super::super::state::{Keeper, Now};
+use super::pick::program_of;
 use super::process::{Current, Opening, Origin, Runner, Stage};
 use crate::limits::RUNNER_RECONNECT_MS_MAX;
 use crate::system::clock;
@@ -72,6 +73,7 @@ impl Keeper {
             Some(RunnerMessage::Hello(hello)) => return self.runner_came(slot, now, &hello),
             Some(RunnerMessage::Want { items }) => self.runner_wants(slot, now, items),
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
+            Some(RunnerMessage::Companion {}) => self.companion_moved(slot, now),
             Some(RunnerMessage::Recalled { token }) => return self.runner_gave_back(slot, token),
             Some(RunnerMessage::Result(result)) if result.outcome == Outcome::Elsewhere => {
                 return self.belongs_elsewhere(slot, now, &result);
@@ -141,6 +143,18 @@ impl Keeper {
         }
     }
 
+    /// Gives the next companion the time limit of the tests that it accompanies.
+    fn companion_moved(&mut self, slot: usize, now: Now) {
+        let Slotted { runner: Some(runner), process: Some(process) } = Slotted::of(&mut self.slots[slot]) else {
+            return;
+        };
+        if runner.companion_ms.replace(now.monotonic_ms).is_none() {
+            // If a companion hangs, the tests behind it must not meet it again.
+            runner.fed.iter_mut().for_each(|start| start.company.clear());
+        }
+        limit(runner, process, now);
+    }
+
     fn test_begins(&mut self, slot_number: usize, now: Now, token: u64) -> io::Result<()> {
         let slot = &mut self.slots[slot_number];
         let (Some(runner), Some(process)) = (&mut slot.runner, &mut slot.attempt) else { return Ok(()) };
@@ -204,9 +218,20 @@ impl Keeper {
             self.queue.push_back(Start { isolate: true, ..current.start });
             return;
         }
-        self.runners.doubtful.remove(&test);
-        let blamed = self.runners.suspects.judge(current.start.task.unwrap_or_default(), result);
-        let exited = self.ended_with(slot_number, current, blamed.as_ref().unwrap_or(result));
+        let was_checked = self.runners.doubtful.remove(&test).is_some();
+        let task = current.start.task.unwrap_or_default();
+        let blamed = self.runners.suspects.judge(task, program_of(&current.start), result);
+        let result = blamed.as_ref().unwrap_or(result);
+        let needs_check = current.start.confirms && result.outcome == Outcome::Passed && !was_checked;
+        // A suspect stays on this worker, because only this keeper knows the other suspects.
+        if !current.revoked && (needs_check || !result.crash.is_empty()) {
+            let mut start = Start { isolate: true, ..current.start };
+            if needs_check {
+                self.check_in_order(&mut start);
+            }
+            return self.queue.push_back(start);
+        }
+        let exited = self.ended_with(slot_number, current, result);
         self.ended.push(exited);
     }
 
@@ -281,7 +306,13 @@ impl Keeper {
 /// Sets the time limit of a runner's process to the earliest limit of its tests in flight.
 fn limit(runner: &Runner, process: &mut Attempt, now: Now) {
     let first = runner.current.iter().filter_map(|current| Some((current.until_ms?, current.start.grace_ms))).min();
-    match first {
+    let of_companion = || {
+        let since_ms = runner.companion_ms?;
+        let mut held = runner.fed.iter().chain(runner.current.iter().map(|current| &current.start));
+        let start = held.find(|start| start.timeout_ms > 0)?;
+        Some((since_ms.saturating_add(start.timeout_ms), start.grace_ms))
+    };
+    match first.or_else(of_companion) {
         // An expired limit is due at once. Zero would mean no limit.
         Some((until_ms, grace_ms)) => {
             process.limit(now.monotonic_ms, until_ms.saturating_sub(now.monotonic_ms).max(1), grace_ms);

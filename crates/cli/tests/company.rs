@@ -1,0 +1,124 @@
+//! Tests that fail or crash only because of other tests in their process. Alone they pass, but the run must fail, as it
+//! does with the plain tool.
+
+mod support;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use support::nodes::Nodes;
+use support::{Done, Sandbox};
+
+const CARGO_TOML: &str = "[package]\nname = \"shop\"\nversion = \"0.1.0\"\nedition = \"2021\"\n[workspace]\n";
+const ONE_THREAD: &str = "-- --test shop -- --test-threads 1";
+
+/// Runs a project on so many workers with two slots each, or locally. `$NOTED` in a file is the path of `noted`.
+fn run(sandbox: &Sandbox, workers: usize, files: &[(&str, &str)], options: &str) -> Done {
+    for (name, text) in files {
+        sandbox.write(&format!("project/{name}"), text.replace("$NOTED", &sandbox.path("noted").to_string_lossy()));
+    }
+    let nodes = (workers > 0).then(|| Nodes::start(sandbox, 1));
+    let start = |nodes: &Nodes, number| nodes.worker(sandbox, &format!("w{number}"), "--slots 2");
+    let _workers: Vec<_> = nodes.iter().flat_map(|nodes| (0..workers).map(move |at| start(nodes, at))).collect();
+    let place = nodes.as_ref().map_or_else(|| "--slots 2".to_owned(), |nodes| format!("--cluster {}", nodes.all()));
+    let mut command = sandbox.muster(format!("run {place} {options}").split_whitespace());
+    let rustup = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".rustup")).filter(|path| path.exists());
+    command.envs(rustup.map(|path| ("RUSTUP_HOME", path)));
+    for name in ["RUSTUP_HOME", "RUSTUP_TOOLCHAIN"] {
+        command.envs(std::env::var_os(name).map(|value| (name, value)));
+    }
+    command.env("CARGO_NET_OFFLINE", "true").env("GOCACHE", Path::new(env!("CARGO_TARGET_TMPDIR")).join("go-cache"));
+    command.env("GOPROXY", "off").env("GOTOOLCHAIN", "local").env("GOPATH", "/nonexistent");
+    command.current_dir(sandbox.path("project"));
+    sandbox.start_command("run", command).wait()
+}
+
+fn cargo(sandbox: &Sandbox, workers: usize, tests: &str, options: &str) -> Done {
+    let tests = format!(
+        "#![allow(unused)]\nuse std::sync::atomic::{{AtomicBool, Ordering::SeqCst}};\n\
+         static CLOSED: AtomicBool = AtomicBool::new(false);\n{tests}"
+    );
+    run(
+        sandbox,
+        workers,
+        &[("Cargo.toml", CARGO_TOML), (".gitignore", "/target\n"), ("tests/shop.rs", &tests)],
+        options,
+    )
+}
+
+fn go(sandbox: &Sandbox, tests: &str, options: &str) -> Option<Done> {
+    if Command::new("go").arg("version").output().is_err() {
+        assert!(std::env::var_os("CI").is_none(), "CI must not pass without Go");
+        return None;
+    }
+    let tests = format!("package shop\nimport (\"os\"; \"testing\")\nvar closed = len(os.Args) == 0\n{tests}");
+    Some(run(sandbox, 2, &[("go.mod", "module example.org/shop\n\ngo 1.19\n"), ("shop_test.go", &tests)], options))
+}
+
+#[test]
+fn cargo_failure_is_confirmed_in_company() {
+    let tests = "#[test] fn a() { CLOSED.store(true, SeqCst) }\n#[test] fn b() { assert!(!CLOSED.load(SeqCst), \"shut\") }\n\
+                 #[test] fn c() { assert!(!CLOSED.load(SeqCst)) }\n#[test] fn d() {}\n";
+    cargo(&Sandbox::new(), 2, tests, ONE_THREAD).exits(1).says("4 selected = 2 passed + 2 failed").says("shut");
+}
+
+#[test]
+fn go_failure_is_confirmed_among_the_selected_tests() {
+    let tests = "func TestZ(t *testing.T) { closed = true }\n\
+                 func TestLeftOut(t *testing.T) { os.WriteFile(\"$NOTED\", nil, 0600) }\n\
+                 func TestB(t *testing.T) { if closed { t.Fatal(\"shut\") } }\n";
+    let sandbox = Sandbox::new();
+    let Some(done) = go(&sandbox, tests, "-- -run Test[ZB]") else { return };
+    done.exits(1).says("2 selected = 1 passed + 1 failed").says("shut");
+    assert!(!sandbox.path("noted").exists());
+}
+
+/// Another test ends last on the second worker.
+#[test]
+fn failure_after_the_tests_is_confirmed() {
+    let tests = "func TestMain(m *testing.M) { m.Run(); if closed { os.WriteFile(\"$NOTED\", nil, 0600); os.Exit(3) } }\n\
+                 func TestA(t *testing.T) { closed = true; if _, err := os.Stat(\"$NOTED\"); err == nil { t.Parallel() } }\n\
+                 func TestB(t *testing.T) {}\n";
+    let Some(done) = go(&Sandbox::new(), tests, "") else { return };
+    done.exits(1).says("2 selected = 1 passed + 1 failed").says("exit code 3");
+}
+
+#[test]
+fn failure_that_does_not_recur_is_flaky() {
+    let tests = "#[test] fn a() {}\n#[test] fn b() { assert!(std::fs::create_dir(\"$NOTED\").is_err()) }\n";
+    cargo(&Sandbox::new(), 2, tests, ONE_THREAD).exits(0).says("2 selected = 1 passed + 1 flaky");
+}
+
+#[test]
+fn hanging_companion_does_not_hold_the_run() {
+    let tests = "#[test] fn a() { while std::fs::metadata(\"$NOTED\").is_ok() { std::thread::park() } }\n\
+                 #[test] fn b() { assert!(std::fs::create_dir(\"$NOTED\").is_err()) }\n";
+    let options = format!("--timeout 3s {ONE_THREAD}");
+    cargo(&Sandbox::new(), 2, tests, &options).exits(0).says("2 selected = 1 passed + 1 flaky");
+}
+
+#[test]
+fn crash_of_two_tests_fails_on_a_cluster() {
+    let tests = "static BOTH: std::sync::Barrier = std::sync::Barrier::new(2);\n\
+                 fn meet() { if std::env::args().any(|word| word == \"--exact\") { return } BOTH.wait(); std::process::abort() }\n\
+                 #[test] fn a() { meet() }\n#[test] fn b() { meet() }\n";
+    let done = cargo(&Sandbox::new(), 3, tests, "-- --test shop");
+    done.exits(1).says("2 selected = 1 passed + 1 failed").says("while it ran beside other tests");
+}
+
+#[test]
+fn cargo_crash_after_another_test_stays_a_crash() {
+    let tests = "#[test] fn a() { CLOSED.store(true, SeqCst) }\n\
+                 #[test] fn b() { if CLOSED.load(SeqCst) { std::process::abort() } }\n";
+    cargo(&Sandbox::new(), 0, tests, ONE_THREAD).exits(1).says("2 selected = 1 passed + 1 crashed");
+}
+
+#[test]
+fn pytest_crash_after_another_test_stays_a_crash() {
+    let Some(python) = support::python::python() else { return };
+    let tests = "import os\nclass TestShop:\n    closed = []\n    def test_a(self): self.closed.append(1)\n    \
+                 def test_b(self):\n        if self.closed: os.abort()\n";
+    let options = format!("--python {}", python.display());
+    let done = run(&Sandbox::new(), 0, &[("pytest.ini", "[pytest]\n"), ("test_shop.py", tests)], &options);
+    done.exits(1).says("2 selected = 1 passed + 1 crashed");
+}
