@@ -24,7 +24,7 @@ build b "$2" || exit 1
 /// Script that replaces a test program. It has one test, which records that it has run.
 const PROGRAM: &str = r#"#!/bin/sh
 name=Test$(basename "$PWD" | tr ab AB)
-case $* in *-test.list*) echo $name; exit 0;; esac
+case $* in *-test.list*) test -n "$INHERITED" && echo $name; exit 0;; esac
 echo "$name" >> ../effects
 echo "=== RUN   $name"; echo "--- PASS: $name (0.00s)"; echo PASS
 "#;
@@ -48,6 +48,7 @@ fn start(sandbox: &Sandbox, name: &str, line: &str) -> Running {
     let mut command = sandbox.muster(line.split_whitespace());
     let path = std::env::var("PATH").unwrap_or_default();
     command.env("PATH", format!("{}:{path}", sandbox.path("bin").display()));
+    command.env("INHERITED", "planted");
     sandbox.start_command(name, command)
 }
 
@@ -102,6 +103,8 @@ fn run_killed_during_build_resumes() {
     let muster = run(&sandbox);
     until(|| muster.stdout().contains("passed") || !finished(&sandbox).is_empty(), || muster.stdout());
     muster.kill();
+    let found = std::process::Command::new("grep").args(["-rl", "planted"]).arg(sandbox.path(".local")).output();
+    assert_eq!(found.expect("grep is installed").status.code(), Some(1), "the environment is in a file");
     sandbox.write("go-on", "");
     start(&sandbox, "again", "run --framework go --run-id r --slots 2").wait().exits(0).says("2 selected = 2 passed");
     let effects = sandbox.lines("effects");

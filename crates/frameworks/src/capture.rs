@@ -1,18 +1,22 @@
 //! Connects a build tool and a test program. The tool runs programs through muster, which records how they are started
 //! and does not run them.
 
+use std::collections::BTreeSet;
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, Write};
 use std::path::Path;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use serde::{Deserialize, Serialize};
 
 /// Environment variable with the file to which program starts are appended, one line of JSON each. It is set for the
 /// processes of one collection.
 pub const FILE_VARIABLE: &str = "MUSTER_CAPTURE";
+/// Variable with the digests of muster's own variables. Their values may be secret, so notes have only their names.
+const KNOWN_VARIABLE: &str = "MUSTER_CAPTURE_KNOWN";
 
 /// Program start: the program, its arguments, directory and environment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +31,34 @@ pub struct Start {
     pub env: Vec<(String, String)>,
 }
 
+/// A line of the file with the starts.
+#[derive(Serialize, Deserialize)]
+struct Note {
+    #[serde(flatten)]
+    start: Start,
+    /// Names of further variables, whose values are muster's own.
+    #[serde(default)]
+    inherited: Vec<String>,
+}
+
+fn digest(name: &OsStr, value: &OsStr) -> String {
+    format!("{:x}", BuildHasherDefault::<DefaultHasher>::new().hash_one((name, value)))
+}
+
+/// Has the starts below this command recorded in the file `notes`.
+pub(crate) fn record_in(command: &mut Command, notes: &Path) {
+    let known: Vec<String> = env::vars_os().map(|(name, value)| digest(&name, &value)).collect();
+    command.env(FILE_VARIABLE, notes).env(KNOWN_VARIABLE, known.join(","));
+}
+
 impl Start {
+    /// Parses a line of the file with the starts.
+    pub(crate) fn read(line: &[u8]) -> io::Result<Self> {
+        let Note { mut start, inherited } = serde_json::from_slice(line)?;
+        start.env.extend(inherited.into_iter().filter_map(|name| env::var(&name).ok().map(|value| (name, value))));
+        Ok(start)
+    }
+
     /// Returns the variables that the tool adds to the environment, except `ours` and the one for the capture.
     pub(crate) fn added<'a>(&'a self, ours: &'a [&str]) -> impl Iterator<Item = (&'a str, &'a str)> {
         let new = move |(key, value): &&(String, String)| {
@@ -76,8 +107,17 @@ pub(crate) fn here() -> Result<Start, String> {
 /// Records a program start.
 pub(crate) fn note(start: &Start) -> Result<(), String> {
     let path = env::var_os(FILE_VARIABLE).ok_or_else(|| format!("{FILE_VARIABLE} is not set"))?;
+    let known = env::var(KNOWN_VARIABLE).unwrap_or_default();
+    let known: BTreeSet<&str> = known.split(',').collect();
+    let all = start.env.iter().filter(|(name, _)| name != KNOWN_VARIABLE).cloned();
+    let (inherited, env): (Vec<_>, _) =
+        all.partition(|(name, value)| known.contains(&*digest(name.as_ref(), value.as_ref())));
+    let note = Note {
+        start: Start { env, ..start.clone() },
+        inherited: inherited.into_iter().map(|(name, _)| name).collect(),
+    };
     let written = || -> io::Result<()> {
-        let mut line = serde_json::to_vec(start)?;
+        let mut line = serde_json::to_vec(&note)?;
         line.push(b'\n');
         // Each line is appended with one write, so that programs that start at the same time do not mix their lines.
         File::options().append(true).open(&path)?.write_all(&line)
@@ -91,5 +131,5 @@ pub(crate) fn note(start: &Start) -> Result<(), String> {
 /// Returns an error if the file cannot be read.
 pub fn noted(path: &Path) -> io::Result<Vec<Start>> {
     let text = std::fs::read_to_string(path)?;
-    text.lines().map(|line| serde_json::from_str(line).map_err(io::Error::other)).collect()
+    text.lines().map(|line| Start::read(line.as_bytes())).collect()
 }

@@ -14,7 +14,7 @@ use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 
 use super::arguments::Arguments;
 use super::artifacts::{self, Artifacts};
-use super::capture::{self, FILE_VARIABLE, REAL_RUSTDOC_VARIABLE, RUSTDOC, Start};
+use super::capture::{self, REAL_RUSTDOC_VARIABLE, RUSTDOC, Start};
 use super::harness_words::{Words, kept};
 use super::listing::{ListCommand, list_all};
 use super::manifest::{Harness, harness_of};
@@ -126,7 +126,8 @@ pub fn collect(request: &Request<'_>, tell: &mut dyn FnMut(&[u8])) -> Result<Lis
     let runner = runner_words(&runner, request.capture.1)?;
     let runner_variables: Vec<String> = triples.iter().map(|triple| runner_variable(triple)).collect();
     let mut command = cargo(request);
-    command.env(FILE_VARIABLE, &notes).env("RUSTDOC", &rustdoc);
+    crate::capture::record_in(&mut command, &notes);
+    command.env("RUSTDOC", &rustdoc);
     command.envs(runner_variables.iter().map(|variable| (variable, &runner)));
     if let Some(real) = std::env::var_os("RUSTDOC") {
         command.env(REAL_RUSTDOC_VARIABLE, real);

@@ -16,7 +16,7 @@ use super::listing;
 use super::names;
 use super::profile::Profile;
 use super::starts::{Starts, notes_in};
-use crate::capture::{FILE_VARIABLE, Start};
+use crate::capture::{Start, record_in};
 use crate::described::describe;
 use crate::programs::{Listing, Test, Whole, program_name, variable, whole_group};
 
@@ -48,7 +48,8 @@ pub fn collect(
     let mut bell = starts.bell().map_err(io_error)?;
     let profile = Profile::of(request, &work);
     let mut command = build::command(request, profile.as_ref())?;
-    command.env(FILE_VARIABLE, notes_in(&work)).env(KEEP_VARIABLE, request.dir);
+    record_in(&mut command, &notes_in(&work));
+    command.env(KEEP_VARIABLE, request.dir);
     if std::env::var_os(WORK_VARIABLE).is_none() {
         command.env(WORK_VARIABLE, &work);
     }
@@ -76,8 +77,7 @@ pub fn collect(
         (built, taken.fold(rung, Result::and))
     });
     let covered = packages.profile.as_ref().map_or(Ok(()), Profile::end);
-    // The notes contain the environment, which other users must not read. Files that cannot be removed here are removed
-    // with the programs.
+    // Files that cannot be removed here are removed with the programs.
     let _ = std::fs::remove_dir_all(&work);
     built.and_then(|()| taken.and(covered).map_err(io_error))
 }

@@ -63,7 +63,7 @@ impl Starts {
             let is_over = over.load(Ordering::Acquire);
             self.notes.read_until(b'\n', &mut self.begun)?;
             if self.begun.ends_with(b"\n") {
-                let start = serde_json::from_slice(&self.begun)?;
+                let start = Start::read(&self.begun)?;
                 self.begun.clear();
                 return Ok(Some(start));
             }
