@@ -90,7 +90,7 @@ impl EnvOption {
 /// Returns the environment for a run of commands, sorted by name. It has the variables from `all` that the allow-list
 /// or an option permits, and then the variables that options set.
 pub(crate) fn select(all: impl Iterator<Item = (OsString, OsString)>, options: &[EnvOption]) -> Vec<EnvVar> {
-    chosen(all, options, |name| fits(&ALLOWED_BY_DEFAULT, name) && !fits(&SECRET_BY_DEFAULT, name))
+    chosen(all, options, |name| fits(&ALLOWED_BY_DEFAULT, name) && !looks_secret(name))
 }
 
 /// Returns the environment for a run of a framework's tests. Same as [`select`], but with all variables except muster's
@@ -106,6 +106,11 @@ pub(crate) fn select_for_workers(
     options: &[EnvOption],
 ) -> Vec<EnvVar> {
     chosen(all, options, |name| !fits(&[OWN, "PATH"], name))
+}
+
+/// Returns true if a variable's name suggests that it holds a secret.
+pub(crate) fn looks_secret(name: &OsStr) -> bool {
+    fits(&SECRET_BY_DEFAULT, name)
 }
 
 fn chosen(

@@ -1,16 +1,16 @@
-//! The key with which coordinators encrypt the environment of runs.
+//! The key that encrypts the environment of runs.
 //!
 //! The cipher is ChaCha20-Poly1305. Its nonce is an HMAC of the run id and the text, so that a repeated request gives
 //! the same bytes on every node. That reveals only which texts of one run are equal.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac::{self, HMAC_SHA256};
 use ring::rand::{SecureRandom, SystemRandom};
+use tempfile::NamedTempFile;
 
 use crate::limits::PEM_FILE_BYTES_MAX;
 use crate::stamp;
@@ -20,7 +20,7 @@ const KEY_BYTES: usize = 32;
 /// Has no extension, because `NAME.key` belongs to the certificate of that name.
 const FILE: &str = "secrets-key";
 
-/// A key that all coordinators of a cluster share.
+/// A key that all coordinators of a cluster share, or that of a user's local runs.
 #[derive(Debug)]
 pub struct SecretsKey {
     id: [u8; 8],
@@ -34,17 +34,26 @@ impl SecretsKey {
     /// # Errors
     /// Fails if the disk does.
     pub fn create_in(dir: &Path) -> io::Result<PathBuf> {
-        let (path, mut key) = (dir.join(FILE), [0; KEY_BYTES]);
-        SystemRandom::new().fill(&mut key).map_err(|_| io::Error::other("the system has no random numbers"))?;
-        let mut file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path) {
+        let (path, mut key) = (Self::path_in(dir), [0; KEY_BYTES]);
+        if path.try_exists()? {
             // Stored runs may need it.
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(path),
-            opened => opened?,
-        };
+            return Ok(path);
+        }
+        SystemRandom::new().fill(&mut key).map_err(|_| io::Error::other("the system has no random numbers"))?;
+        // Another process may create or read the key at this moment, so it appears whole or not at all.
+        let mut file = NamedTempFile::new_in(dir)?;
         writeln!(file, "{}", hex(&key))?;
-        file.sync_all()?;
-        File::open(dir)?.sync_all()?;
+        file.as_file().sync_all()?;
+        match file.persist_noclobber(&path) {
+            Err(failed) if failed.error.kind() != io::ErrorKind::AlreadyExists => return Err(failed.error),
+            _ => File::open(dir)?.sync_all()?,
+        }
         Ok(path)
+    }
+
+    /// Returns the path of the key in a directory.
+    pub fn path_in(dir: &Path) -> PathBuf {
+        dir.join(FILE)
     }
 
     /// Reads a key.

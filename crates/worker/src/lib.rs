@@ -77,6 +77,8 @@ pub struct WorkerConfig {
     pub restarts: Option<RestartSender>,
     /// Returns true if tasks may be able to read the files of a coordinator. Called for each connection.
     pub shares_user: fn() -> bool,
+    /// Decrypts the environment of a run, if its client has encrypted it.
+    pub reveal: fn(&mut Vec<muster_proto::v1::EnvVar>),
 }
 
 /// Requests to a worker from the process that contains it.

@@ -143,7 +143,10 @@ impl<'a> Session<'a> {
                 Action::EndSession { reason } => return Ok(Some(End::Over(reason))),
                 Action::Finished => return Ok(Some(End::Finished)),
                 Action::Drained { run } => self.drained(run),
-                Action::Learn(context) => self.learn(context),
+                Action::Learn(mut context) => {
+                    (self.config.reveal)(&mut context.env);
+                    self.learn(context);
+                }
                 Action::Forget { run } => self.forget(run),
                 Action::Start(lease) => self.start_with_files(lease),
                 Action::Stop { token, grace_ms, unstarted_only } => {

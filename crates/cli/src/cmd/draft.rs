@@ -1,7 +1,9 @@
 //! A run between its command line and its submission.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use bytes::Bytes;
 use muster_proto::v1::{OpenRun, RunOptions, RunSummary, TaskSpec};
 
 use super::Context;
@@ -9,6 +11,7 @@ use super::follow::{Follow, PendingSession};
 use crate::args::needs::Need;
 use crate::args::run::{Hosting, ReportArgs};
 use crate::exit_code::Failure;
+use crate::host::private_env;
 use crate::workspace::Plan;
 
 /// The tasks that a command wants, of those that the framework lists.
@@ -32,6 +35,8 @@ pub(super) struct Draft<'a> {
     pub(super) reports: &'a ReportArgs,
     pub(super) open: OpenRun,
     pub(super) goal: Goal,
+    /// Names of the variables that were encrypted in an earlier run.
+    private: BTreeSet<Bytes>,
     /// `None` once the workers can get the run's files.
     plan: Option<Plan>,
     /// The session, until `follow` has it. Up to then, Ctrl-C ends muster together with a compiler that it started.
@@ -48,9 +53,10 @@ impl<'a> Draft<'a> {
         plan: Plan,
         goal: Goal,
     ) -> Self {
+        let private = private_env::reveal(&mut open.options.get_or_insert_default().env);
         crate::traces::begin(open.options.get_or_insert_default());
         let pending = Some(PendingSession::new(context, hosting));
-        Self { context, reports, open, goal, plan: Some(plan), pending, follow: None }
+        Self { context, reports, open, goal, private, plan: Some(plan), pending, follow: None }
     }
 
     pub(super) fn options(&mut self) -> &mut RunOptions {
@@ -95,6 +101,13 @@ impl<'a> Draft<'a> {
         let session = self.pending.as_ref().map(PendingSession::session).or(following);
         let Some((plan, session)) = self.plan.take().zip(session) else { return Ok(()) };
         plan.carry_out(session, self.open.options.get_or_insert_default(), built).await
+    }
+
+    /// Encrypts the environment of a new local run. A cluster has its own key.
+    pub(super) fn conceal_environment(&mut self) {
+        if self.context.place.cluster.is_none() {
+            private_env::conceal(&mut self.open.options.get_or_insert_default().env, &self.private);
+        }
     }
 
     /// Shuts down cleanly without a run.

@@ -61,7 +61,10 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
     choose(draft, &source, &mut selected, &mut rules).await?;
     let Selected { mut tasks, mut headline, more, built, .. } = selected;
     match existing {
-        None => draft.send_files(built).await?,
+        None => {
+            draft.send_files(built).await?;
+            draft.conceal_environment();
+        }
         Some((mut reader, run)) => {
             let specs = resume::specs_of(&mut reader, &run).await?;
             if matches!(source, Source::Programs(_)) {

@@ -227,5 +227,6 @@ fn config(args: &WorkerArgs, name: &str, place: &ProjectDir) -> Result<WorkerCon
         cache_bytes: args.cache_bytes,
         restarts: None,
         shares_user: || false,
+        reveal: |_| {},
     })
 }

@@ -21,7 +21,7 @@ use super::consensus::Consensus;
 use super::files::{self, HostFile};
 use super::lock::Lock;
 use super::place::ProjectDir;
-use super::socket;
+use super::{private_env, socket};
 use crate::exit_code::Failure;
 use crate::limits::{CONTROL_MAX, SUBMISSION_PAUSE_MAX};
 
@@ -210,6 +210,7 @@ impl Worker {
             cache_bytes: 0,
             restarts: None,
             shares_user: || false,
+            reveal: |env| drop(private_env::reveal(env)),
         };
         let (stop, stopped) = oneshot::channel();
         let (control, controlled) = mpsc::channel(CONTROL_MAX);

@@ -14,6 +14,7 @@ pub(crate) mod own_dir;
 pub(crate) mod pages;
 pub(crate) mod place;
 mod private_dir;
+pub(crate) mod private_env;
 pub(crate) mod project;
 pub(crate) mod project_data;
 pub(crate) mod reader;

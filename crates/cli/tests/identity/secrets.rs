@@ -1,4 +1,4 @@
-//! Coordinators with `--secrets-key`.
+//! Stored secrets: of local runs, and of coordinators with `--secrets-key`.
 
 use std::cell::Cell;
 use std::fs;
@@ -135,4 +135,53 @@ fn node_without_the_key_runs_nothing() {
     assert_eq!(sandbox.lines("seen"), ["value=planted"; 2]);
     nodes.processes.remove(0).kill();
     assert_eq!(files_with(&sandbox.path("data-n0"), "planted"), [] as [PathBuf; 0]);
+}
+
+/// Returns a local command with this home directory and these variables.
+fn local(sandbox: &Sandbox, home: &str, variables: &[(&str, &str)], line: &str) -> Command {
+    let mut command = sandbox.muster(line.split(' '));
+    command.env("HOME", sandbox.path(home)).env("MUSTER_DATA_DIR", sandbox.path("data"));
+    command.envs(variables.iter().copied());
+    command
+}
+
+#[test]
+fn local_run_stores_no_inherited_value() {
+    let Some(python) = crate::support::python::python() else { return };
+    let (sandbox, outside) = (Sandbox::new(), Sandbox::new());
+    let test =
+        "import os\ndef test_it(): print(*map(os.getenv, ['URL', 'A_TOKEN', 'MODE']), file=open(r'SEEN', 'a'))\n";
+    sandbox.write("test_a.py", test.replace("SEEN", &outside.path("seen").to_string_lossy()));
+    let run =
+        |home, url: &[(&str, &str)], line: &str| sandbox.start_command("run", local(&sandbox, home, url, line)).wait();
+    let first = format!("run --python {} --run-id r --env A_TOKEN=planted-2 --env MODE=typed", python.display());
+    run("home", &[("URL", "planted-1")], &first).exits(0);
+    run("home", &[("URL", "other")], "rerun r --run-id r2").exits(0).does_not_say("key");
+    sandbox.write("elsewhere/file", "");
+    fs::rename(sandbox.path("home"), sandbox.path("moved")).expect("ours");
+    run("moved", &[], "rerun r2").exits(0).does_not_say("key");
+    run("elsewhere", &[("URL", "planted-3")], "rerun r2").exits(0).says("current values; not set here: A_TOKEN");
+    let same = "planted-1 planted-2 typed";
+    assert_eq!(outside.lines("seen"), [same, same, same, "planted-3 None typed"]);
+    assert_eq!(files_with(&sandbox.path("."), "planted"), [] as [PathBuf; 0]);
+    assert!(!files_with(&sandbox.path("data"), "typed").is_empty(), "the data was not searched");
+}
+
+#[test]
+fn killed_local_run_resumes_with_its_environment() {
+    for (home, seen) in [("home", "first"), ("elsewhere", "second")] {
+        let sandbox = Sandbox::new();
+        sandbox.write("jobs.txt", "a\techo $URL >> seen; test -e go || exec sleep 600\n");
+        let line = "run --cmds jobs.txt --shell --run-id r --env URL";
+        let run = sandbox.start_command("run", local(&sandbox, "home", &[("URL", "first")], line));
+        until(|| sandbox.path("seen").exists() && !sandbox.lines("seen").is_empty(), || run.stderr());
+        run.kill();
+        sandbox.write("go", "");
+        if home == "elsewhere" {
+            fs::remove_dir_all(sandbox.path("home")).expect("ours");
+        }
+        let done = sandbox.start_command("attach", local(&sandbox, home, &[("URL", "second")], "attach r")).wait();
+        assert_eq!(done.exits(0).stderr.contains("current values"), home == "elsewhere");
+        assert_eq!(sandbox.lines("seen"), ["first", seen]);
+    }
 }

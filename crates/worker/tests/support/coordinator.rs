@@ -151,6 +151,7 @@ impl Coordinator {
             cache_bytes: 0,
             restarts: None,
             shares_user: || false,
+            reveal: |_| {},
         };
         let (shutdown, stopped) = oneshot::channel::<()>();
         let stopped = async move {

@@ -66,7 +66,8 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
     draft.follow().await?;
     let on_worker = draft.options().runner.as_ref().is_some_and(|spec| spec.listed_by_worker);
     match draft.existing_options().cloned() {
-        Some(RunOptions { env, workspace, .. }) => {
+        Some(RunOptions { mut env, workspace, .. }) => {
+            crate::host::private_env::reveal(&mut env);
             draft.options().env = env;
             draft.options().workspace = workspace.filter(|_| on_worker);
         }
