@@ -187,3 +187,18 @@ fn killed_muster_leaves_no_processes() {
         until(gone, || format!("{name} {pid} is still there"));
     }
 }
+
+/// Every command reads the log, so it must not grow with the number of earlier runs.
+#[test]
+fn earlier_runs_leave_the_log() {
+    let sandbox = Sandbox::new();
+    let padding = "x".repeat(20_000);
+    sandbox.write("jobs.txt", (0..25).map(|n| format!("task-{n}\ttrue {padding}\n")).collect::<String>());
+    for number in 0..12 {
+        sandbox.run(&format!("run --cmds jobs.txt --data-dir data --run-id r{number}")).exits(0);
+    }
+    let files = std::fs::read_dir(sandbox.path("data/raft/log")).expect("there");
+    let bytes: u64 = files.map(|file| file.and_then(|file| file.metadata()).expect("readable").len()).sum();
+    assert!(bytes < 4 << 20, "{bytes} of 6 MB are left");
+    assert_eq!(sandbox.json("tasks r0 --data-dir data --output json").len(), 25);
+}

@@ -18,13 +18,14 @@ use tokio::task::AbortHandle;
 
 use crate::blocking::blocking;
 use crate::close_log::close;
+use crate::compaction::{purge_after_snapshots, take_due_snapshots};
 use crate::error::ProposeError;
 use crate::failure::{Failure, StorageFailure};
 use crate::held_back::HeldBack;
 use crate::lease;
 use crate::limits::{
-    ENTRY_BYTES_MAX, LEADING_POLL_MS, PEER_CONNECTIONS_MAX, PROPOSALS_IN_FLIGHT_BYTES_MAX, PURGE_PARTS, PURGE_PAUSE_MS,
-    QUORUM_LOST_MS,
+    ENTRY_BYTES_MAX, LEADING_POLL_MS, PEER_CONNECTIONS_MAX, PROPOSALS_IN_FLIGHT_BYTES_MAX, QUORUM_LOST_MS,
+    SNAPSHOT_ASK_AGAIN,
 };
 use crate::peer::bootstrap::Formation;
 use crate::peer::local_node::LocalNode;
@@ -116,6 +117,7 @@ pub(crate) struct Parts {
     pub(crate) wal: Arc<dyn Wal>,
     pub(crate) failure: Failure,
     pub(crate) torn_bytes: u64,
+    pub(crate) purge_parts: u64,
     pub(crate) formation: watch::Receiver<Formation>,
     /// Tasks that run beside the consensus core and end with the node.
     pub(crate) tasks: Vec<AbortHandle>,
@@ -131,7 +133,7 @@ impl RaftHandle {
         let tasks = [
             tokio::spawn(tell_leadership(raft.clone(), parts.me.clone(), failure, told)).abort_handle(),
             tokio::spawn(take_due_snapshots(raft.clone(), parts.shared.clone())).abort_handle(),
-            tokio::spawn(purge_after_snapshots(raft, parts.shared.clone())).abort_handle(),
+            tokio::spawn(purge_after_snapshots(raft, parts.shared.clone(), parts.purge_parts)).abort_handle(),
         ];
         let in_flight = Semaphore::new(PROPOSALS_IN_FLIGHT_BYTES_MAX);
         let tasks = tasks.into_iter().chain(parts.tasks.clone()).collect();
@@ -309,14 +311,24 @@ impl RaftHandle {
         }
     }
 
+    /// Returns true if a snapshot would make the next start noticeably shorter.
+    pub fn has_long_replay(&self) -> bool {
+        self.inner.parts.shared.has_long_replay()
+    }
+
     /// Takes a snapshot of the currently applied state. Returns when it is on disk.
     pub async fn snapshot(&self) -> Result<(), ProposeError> {
         let Parts { raft, shared, .. } = &self.inner.parts;
         let applied = shared.machine.read().applied;
         let mut progress = raft.watch_snapshot_progress();
         let due = async {
-            raft.trigger().snapshot().await.map_err(|fatal| self.note_end(&fatal))?;
-            progress.wait_until_ge(&applied).await.map(drop).map_err(|_| ())
+            // A request is dropped while an earlier snapshot is written, and that one may cover less.
+            loop {
+                raft.trigger().snapshot().await.map_err(|fatal| self.note_end(&fatal))?;
+                if let Ok(done) = tokio::time::timeout(SNAPSHOT_ASK_AGAIN, progress.wait_until_ge(&applied)).await {
+                    return done.map(drop).map_err(drop);
+                }
+            }
         };
         due.await.map_err(|()| self.ended())
     }
@@ -454,45 +466,5 @@ async fn tell_leadership(raft: Raft, me: Arc<LocalNode>, failure: Failure, told:
     told.send_if_modified(|last| std::mem::replace(&mut last.is_leader, false));
     if let Err(fatal) = &raft.metrics().borrow_watched().running_state {
         note_unexpected_end(&failure, fatal);
-    }
-}
-
-/// Takes a snapshot when enough bytes were applied. The library itself counts only the entries.
-async fn take_due_snapshots(raft: Raft, shared: Arc<Shared>) {
-    loop {
-        shared.snapshot_due.notified().await;
-        if raft.trigger().snapshot().await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Purges the log in parts, so that a write to the log waits for a few files at a time and not for all.
-async fn purge_in_parts(raft: &Raft, upto: u64) -> Result<(), Fatal<TypeConfig>> {
-    let purged = raft.metrics().borrow_watched().purged.map_or(0, |id| id.index());
-    let part = upto.saturating_sub(purged).div_ceil(PURGE_PARTS).max(1);
-    let mut next = purged;
-    while next < upto {
-        next = (next + part).min(upto);
-        raft.trigger().purge_log(next).await?;
-        tokio::time::sleep(Duration::from_millis(PURGE_PAUSE_MS)).await;
-    }
-    Ok(())
-}
-
-/// Purges the entries that two snapshots cover, at the start and after each new snapshot.
-async fn purge_after_snapshots(raft: Raft, shared: Arc<Shared>) {
-    let mut progress = raft.watch_snapshot_progress();
-    let mut seen = shared.snapshots.current().and_then(|snapshot| snapshot.meta.last_log_id);
-    loop {
-        if let Some(upto) = shared.snapshots.purge_upto()
-            && purge_in_parts(&raft, upto).await.is_err()
-        {
-            return;
-        }
-        match progress.wait_until(|done| *done > seen).await {
-            Ok(done) => seen = done,
-            Err(_) => return,
-        }
     }
 }

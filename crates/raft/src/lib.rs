@@ -19,6 +19,7 @@ mod blocking;
 mod close_log;
 mod cluster;
 mod codec;
+mod compaction;
 mod completion;
 mod damaged;
 pub mod disk;

@@ -17,6 +17,8 @@ pub const APPLIED_BYTES_MAX: u64 = 1 << 20;
 /// Size at which a log file is closed and a new one begun. Purging frees whole files and blocks writes to the log
 /// meanwhile: a file of 16 MiB takes 5 ms.
 pub const LOG_FILE_BYTES_MAX: usize = 8 << 20;
+/// The same for a short-lived node. Each start reads whole files.
+pub const SHORT_LOG_FILE_BYTES_MAX: usize = 1 << 20;
 /// Number of parts in which log entries covered by a snapshot are purged...
 pub const PURGE_PARTS: u64 = 32;
 /// ...with a pause between them, in which the log can be written.
@@ -42,6 +44,12 @@ pub const SNAPSHOT_EVERY_ENTRIES: u64 = 50_000;
 /// ...or after this many bytes of entries, whichever comes first. If the last snapshot was larger, its size counts
 /// instead.
 pub const SNAPSHOT_EVERY_BYTES: u64 = 64 << 20;
+/// Bytes of entries whose replay takes a few milliseconds, which is worth a snapshot.
+pub const REPLAY_BYTES_MIN: u64 = 256 << 10;
+/// Time for replaying a byte of the log, relative to loading a byte of a snapshot.
+pub const REPLAY_COST: u64 = 4;
+/// Time after which the request for a snapshot is repeated.
+pub const SNAPSHOT_ASK_AGAIN: Duration = Duration::from_millis(100);
 /// Number of snapshots kept. The log is purged only up to the older one, so a damaged newer one loses nothing.
 pub const SNAPSHOTS_KEPT: usize = 2;
 /// Largest record of a snapshot file.

@@ -60,6 +60,8 @@ pub struct RaftOptions {
     pub dial: Arc<dyn Dial>,
     /// Times after which a leader counts as lost.
     pub timing: Timing,
+    /// True if the node starts often and may end at once. Its log has small files, and is purged without pauses.
+    pub short_lived: bool,
 }
 
 /// Times after which a leader counts as lost. A follower stands for election when it has not heard from the leader for
@@ -97,6 +99,7 @@ impl RaftOptions {
             peers: Vec::new(),
             dial: Arc::new(NoPeers),
             timing: Timing::default(),
+            short_lived: false,
         }
     }
 }
@@ -159,7 +162,7 @@ pub(crate) fn open(options: &RaftOptions, role: Role) -> Result<Opened, StartErr
     let identity = Identity::load_or_mint(disk, &layout.identity(), &options.node, has_log)?;
     let is_member = role == Role::Member;
     let restraint = VoteGuardFile::before_opening(options.disk.clone(), layout.restraint(), is_member, has_log)?;
-    let wal = open_wal(disk, &layout)?;
+    let wal = open_wal(disk, &layout, options.short_lived)?;
     let torn_bytes = wal.torn_bytes();
     let holds_back = restraint.after_opening(torn_bytes > 0)?;
     let logged = wal.pointers()?;
@@ -186,9 +189,10 @@ fn make_directories(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
     Ok(())
 }
 
-fn open_wal(disk: &dyn Disk, layout: &Layout) -> Result<RaftLogWal, StartError> {
+fn open_wal(disk: &dyn Disk, layout: &Layout, short_lived: bool) -> Result<RaftLogWal, StartError> {
+    let file_bytes = if short_lived { limits::SHORT_LOG_FILE_BYTES_MAX } else { limits::LOG_FILE_BYTES_MAX };
     let dir = layout.log();
-    let error = match RaftLogWal::open(&dir) {
+    let error = match RaftLogWal::open_with(&dir, file_bytes) {
         Ok(wal) => return Ok(wal),
         Err(error) => error,
     };
@@ -244,7 +248,8 @@ pub(crate) async fn start_with(options: RaftOptions, opened: Opened, role: Role)
             let warming =
                 (role == Role::Member).then(|| tokio::spawn(me.clone().keep_warm(raft.clone())).abort_handle());
             let tasks = catching_up.into_iter().chain(forming).chain(warming).collect();
-            Ok(RaftHandle::new(Parts { raft, me, shared, wal, failure, torn_bytes, formation, tasks }))
+            let purge_parts = if options.short_lived { 1 } else { limits::PURGE_PARTS };
+            Ok(RaftHandle::new(Parts { raft, me, shared, wal, failure, torn_bytes, purge_parts, formation, tasks }))
         }
         Err(error) => {
             if let Err(also) = close(wal).await {

@@ -26,7 +26,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::error::ReadError;
 use crate::failure::Failure;
-use crate::limits::{APPLIED_BYTES_MAX, SNAPSHOT_NICENESS, STATE_MARKED_US};
+use crate::limits::{APPLIED_BYTES_MAX, REPLAY_BYTES_MIN, REPLAY_COST, SNAPSHOT_NICENESS, STATE_MARKED_US};
 use crate::log_store::explain;
 use crate::machine::{self, Replica};
 use crate::snapshot_store::{Snapshot, SnapshotRef, SnapshotStore};
@@ -83,11 +83,19 @@ impl Shared {
     /// Makes the next snapshot due after as many bytes of entries as the newest snapshot has. So snapshots never write
     /// more than the log, however large the state is.
     fn schedule_snapshot(&self) {
+        self.log_bytes_due.store(self.snapshot_bytes().max(self.log_bytes_least), Ordering::Relaxed);
+    }
+
+    fn snapshot_bytes(&self) -> u64 {
         let newest = self.snapshots.current().and_then(|newest| {
             let bytes = newest.snapshot.bytes();
             bytes.inspect_err(|error| tracing::warn!(%error, "cannot get the size of the newest snapshot")).ok()
         });
-        self.log_bytes_due.store(newest.unwrap_or(0).max(self.log_bytes_least), Ordering::Relaxed);
+        newest.unwrap_or(0)
+    }
+
+    pub(crate) fn has_long_replay(&self) -> bool {
+        self.log_bytes.load(Ordering::Relaxed) >= REPLAY_BYTES_MIN.max(self.snapshot_bytes() / REPLAY_COST)
     }
 
     /// Applies the next entry and sends the result to the caller that waits for it.

@@ -57,13 +57,13 @@ pub(crate) struct RaftLogWal {
 impl RaftLogWal {
     /// Opens the log and cuts off what an interrupted write left at its end. Returns `WouldBlock` if another process
     /// has it open, and `InvalidData` if it is damaged elsewhere.
-    pub(crate) fn open(dir: &Path) -> io::Result<Self> {
+    pub(crate) fn open_with(dir: &Path, file_bytes: usize) -> io::Result<Self> {
         let name = dir.to_str().ok_or_else(|| {
             let text = format!("the path of the log is not valid UTF-8: {}", dir.display());
             io::Error::new(io::ErrorKind::InvalidInput, text)
         })?;
         let before = sizes_of_files(dir)?;
-        let log = with_exact_timers(|| RaftLog::<WalTypes>::open(Arc::new(config(name))))?;
+        let log = with_exact_timers(|| RaftLog::<WalTypes>::open(Arc::new(config(name, file_bytes))))?;
         let after = sizes_of_files(dir)?;
         let cut = |(name, size): (&OsString, &u64)| size.saturating_sub(after.get(name).copied().unwrap_or(0));
         let torn_bytes: u64 = before.iter().map(cut).sum();
@@ -75,6 +75,11 @@ impl RaftLogWal {
             );
         }
         Ok(Self { dir: dir.into(), log: RwLock::new(Some(log)), torn_bytes })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn open(dir: &Path) -> io::Result<Self> {
+        Self::open_with(dir, limits::LOG_FILE_BYTES_MAX)
     }
 
     /// Returns the number of bytes that were cut off the end when the log was opened.
@@ -121,11 +126,11 @@ fn closed() -> io::Error {
     io::Error::new(io::ErrorKind::BrokenPipe, "the log is closed")
 }
 
-fn config(dir: &str) -> raft_log::Config {
+fn config(dir: &str, file_bytes: usize) -> raft_log::Config {
     let mut wal = raft_log::chunked_wal::Config::new(dir);
     wal.read_buffer_size = Some(limits::LOG_READ_BUFFER_BYTES);
     wal.chunk_max_records = Some(limits::LOG_FILE_RECORDS_MAX);
-    wal.chunk_max_size = Some(limits::LOG_FILE_BYTES_MAX);
+    wal.chunk_max_size = Some(file_bytes);
     wal.flush_batch_wait = Some(Duration::from_nanos(limits::LOG_GATHER_NS));
     wal.flush_queue_max_bytes = Some(limits::LOG_FLUSH_QUEUE_BYTES_MAX);
     raft_log::Config {

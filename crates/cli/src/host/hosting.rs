@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use futures::future::OptionFuture;
 use muster_client::{Client, connect_unix};
 use muster_coordinator::{Config, Coordinator, LocalRecovery, ServeError};
 use muster_core::limits::SESSION_LEASES_MAX;
@@ -43,6 +44,8 @@ pub(crate) struct Host {
     coordinator: Coordinator,
     serving: JoinHandle<Result<(), ServeError>>,
     worker: Option<Worker>,
+    /// The snapshot that saves later commands the replay of earlier runs.
+    compacting: Option<JoinHandle<()>>,
     client: OnceCell<Client>,
     /// The lock on the data directory. It is released last.
     _lock: Lock,
@@ -61,7 +64,8 @@ impl Host {
     ) -> Result<Self, Failure> {
         files::ensure_format(place)?;
         HostFile::remove(place);
-        let options = RaftOptions::new(place.data.raft(), LOCAL, Arc::new(RealDisk));
+        let options =
+            RaftOptions { short_lived: true, ..RaftOptions::new(place.data.raft(), LOCAL, Arc::new(RealDisk)) };
         let consensus = Consensus::begin().map_err(|error| cannot_host(place, &error))?;
         let raft = consensus.start(muster_raft::start, options).await;
         let raft = raft.map_err(|error| cannot_host(place, &error))?;
@@ -84,6 +88,8 @@ impl Host {
             slots,
         };
         file.write(place)?;
+        // The state is smallest before a run, and the suite has yet to load.
+        let compacting = raft.has_long_replay().then(|| tokio::spawn(compact(raft.clone())));
         Ok(Self {
             place: place.clone(),
             socket,
@@ -93,6 +99,7 @@ impl Host {
             coordinator,
             serving,
             worker,
+            compacting,
             client: OnceCell::new(),
             _lock: lock,
         })
@@ -153,9 +160,20 @@ impl Host {
             Err(error) => tracing::warn!(%error, "serving ended because of a bug"),
         }
         socket::remove(&self.socket);
+        // Otherwise a series of short runs would never finish one.
+        if let Some(Err(error)) = OptionFuture::from(self.compacting).await {
+            tracing::warn!(%error, "the snapshot ended because of a bug");
+        }
         if let Err(error) = self.raft.shutdown().await {
             crate::out::complain(&format!("the log was not closed cleanly: {error}; everything acknowledged is in it"));
         }
+    }
+}
+
+async fn compact(raft: RaftHandle) {
+    if let Err(error) = raft.snapshot().await {
+        // `watch_storage` reports the cause.
+        tracing::debug!(%error, "no snapshot was taken");
     }
 }
 

@@ -141,6 +141,18 @@ async fn snapshots_due_by_count_and_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn requested_snapshot_follows_one_in_progress() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = started(dir.path()).await;
+    for run in 0..5 {
+        node.raft().trigger().snapshot().await.unwrap();
+        propose_runs(&node, run..run + 1).await;
+        tokio::time::timeout(std::time::Duration::from_secs(30), node.snapshot()).await.expect("it ends").unwrap();
+    }
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn damaged_snapshot_falls_back_to_old() {
     let dir = tempfile::tempdir().unwrap();
     with_two_snapshots(dir.path()).await;
