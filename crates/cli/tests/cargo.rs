@@ -209,6 +209,24 @@ fn meet() {
 }
 
 #[test]
+fn tests_that_parse_arguments_get_those_of_cargo() {
+    let project = Project::new("killers");
+    for refuse in [
+        "{ let _ = writeln!(std::io::stderr(), \"unexpected {word}\"); std::process::exit(2) }",
+        "{ panic!(\"{word}\") }",
+    ] {
+        let text = format!(
+            "#![allow(unused)] use std::io::Write;\n#[test] fn a() {{}}\n#[test] #[ignore] fn skipped() {{}}\n\
+             #[test] fn parses() {{ if let Some(word) = std::env::args().nth(1) {refuse} }}\n\
+             #[test] fn wrong() {{ panic!(\"the reason\") }}\n"
+        );
+        project.sandbox.write("tests/parses.rs", text);
+        let done = project.run(&["--slots", "1", "--", "--test", "parses", "--message-format", "short"]).exits(1);
+        done.says("4 selected = 2 passed + 1 skipped + 1 failed").says("failed: the reason");
+    }
+}
+
+#[test]
 fn crashing_tests_fail_alone() {
     let apart: &[&str] = &["--slots", "2", "--isolate", "process"];
     for how in [&["--slots", "1"] as &[&str], &["--slots", "2"], &["--slots", "2", "--isolate", "split"], apart] {

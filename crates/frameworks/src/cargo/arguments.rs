@@ -12,12 +12,13 @@ pub struct Arguments {
     pub cargo: Vec<OsString>,
     /// Arguments for the harness, which select the tests.
     pub harness: Vec<OsString>,
+    /// True for `--message-format short`.
+    pub short_messages: bool,
 }
 
 /// Options of `cargo test` that muster sets itself or cannot accept.
-const CARGO_REFUSED: [Refused; 3] = [
+const CARGO_REFUSED: [Refused; 2] = [
     ("--no-run", "muster runs what it builds; to build only, use cargo test --no-run"),
-    ("--message-format", "muster reads cargo's messages itself"),
     ("--test-threads", "it is an option of the test harness: put it after another --"),
 ];
 /// Options that keep the harness from running tests, or from reporting to muster how they end.
@@ -42,7 +43,8 @@ impl Arguments {
             refuse(&option_of(word), &CARGO_REFUSED)?;
         }
         // muster always passes this option, and cargo accepts it only once.
-        let cargo = cargo.into_iter().filter(|word| word != "--no-fail-fast").collect();
+        let mut cargo = cargo.into_iter().filter(|word| word != "--no-fail-fast").collect();
+        let short_messages = take_message_format(&mut cargo)?;
         let mut value_follows = false;
         for word in &harness {
             if !std::mem::take(&mut value_follows) {
@@ -50,13 +52,24 @@ impl Arguments {
                 value_follows = super::harness_words::takes_value(&word.to_string_lossy());
             }
         }
-        Ok(Self { cargo, harness })
+        Ok(Self { cargo, harness, short_messages })
     }
 
     /// Returns true if the harness is asked to show the output of passing tests.
     pub fn shows_output(&self) -> bool {
         let harness: Vec<String> = self.harness.iter().map(|word| word.to_string_lossy().into_owned()).collect();
         Words::read(&harness).shows_output
+    }
+}
+
+/// Removes `--message-format`, which muster sets itself. Returns true if its value is `short`.
+fn take_message_format(cargo: &mut Vec<OsString>) -> Result<bool, String> {
+    let Some(at) = cargo.iter().position(|word| option_of(word) == "--message-format") else { return Ok(false) };
+    let word = cargo.remove(at).to_string_lossy().into_owned();
+    let next = || (at < cargo.len()).then(|| cargo.remove(at).to_string_lossy().into_owned());
+    match word.split_once('=').map(|(_, value)| value.to_owned()).or_else(next).as_deref() {
+        Some(value @ ("short" | "human")) => Ok(value == "short"),
+        _ => Err("with muster, --message-format takes short or human: muster reads cargo's JSON itself".to_owned()),
     }
 }
 
@@ -86,6 +99,16 @@ mod tests {
         let read = read("--no-fail-fast --locked -- --nocapture --show-output -q --color=always").expect("fine");
         assert_eq!(read.cargo, ["--locked"]);
         assert_eq!((read.harness.len(), read.shows_output()), (4, true));
+    }
+
+    #[test]
+    fn message_format_for_people_is_accepted() {
+        for (line, short) in [("--message-format short --lib", true), ("--lib --message-format=human", false)] {
+            let read = read(line).expect("fine");
+            assert_eq!((read.cargo, read.short_messages), (vec!["--lib".into()], short));
+        }
+        read("--message-format json").expect_err("refused");
+        read("--message-format").expect_err("refused");
     }
 
     #[test]

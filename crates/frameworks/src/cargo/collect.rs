@@ -163,7 +163,8 @@ fn runner_words(program: &Path, word: &str) -> Result<String, CargoError> {
 
 fn cargo(request: &Request<'_>) -> Command {
     let mut command = Command::new("cargo");
-    command.args(["test", "--no-fail-fast", "--message-format", "json-render-diagnostics"]);
+    let short = if request.arguments.short_messages { ",json-diagnostic-short" } else { "" };
+    command.args(["test", "--no-fail-fast", "--message-format", &format!("json-render-diagnostics{short}")]);
     if let Some(manifest) = request.manifest {
         command.arg("--manifest-path").arg(manifest);
     }

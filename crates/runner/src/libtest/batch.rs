@@ -15,7 +15,7 @@ use super::flight::{Flight, Since};
 use super::log::{Entry, Log, Word};
 use super::results::{add_output, bytes_of, ended_with, failure, how, said, spoilt};
 use super::sections::{self, Wanted};
-use super::{Over, alone, not_here};
+use super::{Over, alone, not_here, plain};
 use crate::child::{End, Process};
 use crate::limits::TAIL_BYTES_MAX;
 use crate::runner::Runner;
@@ -176,6 +176,12 @@ impl<'a> BatchProcess<'a> {
         let tail = self.tail(runner, tail_from, until)?;
         if !self.heard && end.code.is_some() && holds(&tail, "Unrecognized option: 'logfile'") {
             return Ok(Over::WithoutLog);
+        }
+        let has_failed = !self.waiting.is_empty() || self.ended.iter().any(|ended| ended.failed);
+        if self.call.all && has_failed && end.code.is_some() && plain::is_needed(&tail) {
+            self.waiting.extend(self.ended.drain(..).map(|ended| (ended.item.name().to_owned(), ended.item)));
+            self.last.take().map_or(Ok(()), |last| runner.ended(last))?;
+            return Ok(Over::Refused);
         }
         self.tell_ended(runner, end, from, until)?;
         if end.signal > 0 && runner.is_told()? {

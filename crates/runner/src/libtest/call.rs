@@ -31,6 +31,8 @@ pub(super) struct Call {
     pub(super) threads: usize,
     /// True if the output of passing tests is wanted.
     pub(super) shows_output: bool,
+    /// True if the process runs all tests that cargo would run.
+    pub(super) all: bool,
 }
 
 impl Call {
@@ -78,7 +80,7 @@ impl Call {
         if shows_output {
             args.push("--show-output".to_owned());
         }
-        Self { program, args, threads, shows_output }
+        Self { program, args, threads, shows_output, all }
     }
 }
 

@@ -5,7 +5,7 @@
 //! The harness is started ([`call`]) with a log ([`log`]) that shows each test's result as soon as the test ends. It
 //! begins tests in the order of their names, so the tests in flight are known ([`flight`]). It prints the output of
 //! failed tests when all tests are over ([`sections`]). So the result of a failed test waits for that. [`mimic`]
-//! supports a harness of another project.
+//! supports a harness of another project, and [`plain`] tests that refuse the option for the log.
 
 mod alone;
 mod batch;
@@ -13,6 +13,7 @@ mod call;
 mod flight;
 mod log;
 mod mimic;
+mod plain;
 mod results;
 mod sections;
 #[cfg(test)]
@@ -52,6 +53,8 @@ enum Over {
     Whole,
     /// The harness of the program writes no log.
     WithoutLog,
+    /// Tests have refused muster's arguments. Those that have failed are waiting again.
+    Refused,
     /// The keeper has killed the process. It also decides about the tests without a result.
     Stopped,
 }
@@ -90,6 +93,7 @@ impl Libtest {
             match course.run(runner, log)? {
                 Over::Whole => {}
                 Over::WithoutLog => drop(self.without_log.insert(program.name.clone())),
+                Over::Refused => return plain::execute(runner, &call.program, call.threads, waiting, &mut begun),
                 Over::Stopped => return Ok(()),
             }
             waiting.extend(rest);

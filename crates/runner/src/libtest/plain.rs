@@ -1,0 +1,103 @@
+//! Runs a program whose tests parse the arguments of their process, and refuse those that muster adds. It gets only
+//! cargo's arguments. So there is no log, and all results come from the summary at its end.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, BufRead, BufReader, Read};
+use std::path::Path;
+
+use muster_frameworks::cargo::harness_words::Words;
+use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
+
+use super::results::{add_output, bytes_of, ended_with, failure, spoilt};
+use super::sections::{self, Wanted};
+use crate::child::Process;
+use crate::runner::Runner;
+
+/// Returns true if the output complains about muster's option. The harness itself only calls it deprecated.
+pub(super) fn is_needed(printed: &[u8]) -> bool {
+    String::from_utf8_lossy(printed).lines().any(|line| line.contains("--logfile") && !line.contains("deprecated"))
+}
+
+/// What the harness has printed about its tests.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Summary {
+    /// In the order in which they failed.
+    failed: Vec<String>,
+    ignored: BTreeSet<String>,
+    is_whole: bool,
+}
+
+impl Summary {
+    fn read(printed: impl Read) -> io::Result<Self> {
+        let mut summary = Self::default();
+        let (mut sections, mut listed) = (Vec::new(), BTreeSet::new());
+        for line in BufReader::new(printed).split(b'\n') {
+            let line = String::from_utf8_lossy(&line?).into_owned();
+            // A test may print such lines too, but the harness has the last word.
+            summary.is_whole = line.starts_with("test result: ") || (summary.is_whole && !line.starts_with("test "));
+            if line == "failures:" {
+                listed.clear();
+            } else if line.starts_with("test result: ok") {
+                summary.failed.clear();
+            } else if let Some(name) = line.strip_prefix("    ").filter(|name| !name.contains(' ')) {
+                listed.insert(name.to_owned());
+            } else if let Some(name) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----")) {
+                sections.push(name.to_owned());
+            } else if let Some((name, _)) = line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... ignored"))
+            {
+                summary.ignored.insert(name.trim_end_matches(" - should panic").to_owned());
+            } else if line.starts_with("test result: FAILED") {
+                summary.failed = sections.drain(..).filter(|name| listed.remove(name)).collect();
+                summary.failed.extend(std::mem::take(&mut listed));
+            }
+        }
+        Ok(summary)
+    }
+}
+
+/// Runs all tests of the program, and reports those in `waiting`.
+pub(super) fn execute(
+    runner: &mut Runner,
+    program: &Program,
+    threads: usize,
+    mut waiting: BTreeMap<String, Item>,
+    begun: &mut BTreeSet<u64>,
+) -> io::Result<()> {
+    let words = Words::read(&program.args);
+    let args: Vec<&str> = words.selecting.iter().chain(&words.others).map(String::as_str).collect();
+    let mut program = program.clone();
+    program.env.push(("RUST_TEST_THREADS".to_owned(), threads.to_string()));
+    for item in waiting.values().filter(|item| begun.insert(item.token)) {
+        runner.begins(item.token)?;
+    }
+    runner.flush()?;
+    let from = runner.printed.bytes()?;
+    runner.printed.account(from);
+    let end = Process::start(&program, &args, None, runner.printed.descriptor()?)?.end(runner)?;
+    if end.signal > 0 && runner.is_told()? {
+        // The keeper has killed the process and knows the reason.
+        return Ok(());
+    }
+    let until = runner.printed.bytes()?;
+    let summary = Summary::read(runner.printed.part(from, until)?)?;
+    let is_spoilt = summary.failed.is_empty() && end.code != Some(0);
+    let output_of = |name: &String| waiting.get_key_value(name).map(|(name, item)| (&**name, Path::new(&item.output)));
+    let failed: Vec<(&str, &Path)> = summary.failed.iter().filter_map(output_of).collect();
+    sections::split(runner.printed.part(from, until)?, Wanted { failed: &failed, passed: &[], in_turn: false })?;
+    while let Some((name, item)) = waiting.pop_first() {
+        let of = |outcome| TestResult { token: item.token, outcome, ..TestResult::default() };
+        let result = if !summary.is_whole {
+            add_output(&item, &runner.printed.last_since(from)?)?;
+            ended_with(TestResult { output_bytes: bytes_of(&item), ..of(Outcome::Crashed) }, end)
+        } else if summary.failed.contains(&name) {
+            failure(&item, "")
+        } else if is_spoilt && waiting.is_empty() {
+            spoilt(of(Outcome::Passed), end)
+        } else {
+            of(if summary.ignored.contains(&name) { Outcome::Skipped } else { Outcome::Passed })
+        };
+        runner.ended(result)?;
+    }
+    runner.printed.account(until);
+    Ok(())
+}
