@@ -267,6 +267,47 @@ fn p_flag_limits_parallel_packages() {
     module.muster(&["run", "./signs/...", "--slots", "2", "--", "-p", "1"]).exits(0).says(" · 1 slots · ");
 }
 
+/// Runs a package with this code, beside one with a passing `TestOther`.
+fn run_code(code: &str, goflags: &str, args: &str) -> Option<Done> {
+    let module = Module { sandbox: Sandbox::new(), ..Module::new("whole")? };
+    module.sandbox.write("go.mod", "module m\n\ngo 1.19\n");
+    module.sandbox.write("other/a_test.go", "package other\nimport \"testing\"\nfunc TestOther(t *testing.T) {}\n");
+    let head = "package m\nimport (\"flag\"; \"os\"; \"testing\")\nvar _, _ = flag.Parse, os.Exit\n";
+    module.sandbox.write("a_test.go", format!("{head}{code}\n"));
+    let mut command = module.sandbox.muster(format!("run -- {args}").split_whitespace());
+    module.environment(&mut command);
+    command.env("GOFLAGS", goflags);
+    Some(module.sandbox.start_command("run", command).wait())
+}
+
+#[test]
+fn selection_is_that_of_go_test() {
+    let tests = "func TestA(t *testing.T) { t.Run(\"x\", func(*testing.T) {}); t.Run(\"y\", (*testing.T).Fail) }\n\
+                 func TestB(t *testing.T) { t.Run(\"x\", (*testing.T).Fail); t.Run(\"y\", func(*testing.T) {}) }";
+    for (goflags, args, counts) in
+        [("-run=A/x", "", "1 selected = 1 passed"), ("", "-run A/x|B/y", "2 selected = 2 passed")]
+    {
+        let Some(done) = run_code(tests, goflags, args) else { return };
+        done.exits(0).says(counts);
+    }
+}
+
+#[test]
+fn test_main_decides_as_with_go_test() {
+    let tests = "func TestA(t *testing.T) {}\nfunc TestB(t *testing.T) { t.Fail() }\n";
+    let unfiltered = "if flag.Lookup(\"test.run\").Value.String() != \"\" { os.Exit(3) }";
+    for (tests, main, exit, counts) in [
+        ("", "os.Exit(1)", 1, "2 selected = 1 passed + 1 failed"),
+        (tests, "flag.Set(\"test.run\", \"A\")", 0, "3 selected = 2 passed + 1 skipped"),
+        (tests, "flag.Set(\"test.v\", \"false\")", 1, "3 selected = 1 passed + 2 crashed"),
+        (tests, unfiltered, 1, "3 selected = 2 passed + 1 failed"),
+    ] {
+        let code = format!("{tests}func TestMain(m *testing.M) {{ flag.Parse(); {main}; m.Run() }}");
+        let Some(done) = run_code(&code, "", "") else { return };
+        done.exits(exit).says(counts);
+    }
+}
+
 #[test]
 fn every_fixture_is_tested() {
     let here = include_str!("go.rs");

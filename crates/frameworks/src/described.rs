@@ -28,9 +28,10 @@ pub fn stand_in(dir: &str, alone: bool) -> TestProgram {
 /// # Errors
 /// When the file cannot be written.
 pub fn describe(dir: &Path, program: &TestProgram) -> io::Result<()> {
-    let TestProgram { name, argv, cwd, env, dialect, .. } = program;
+    let TestProgram { name, argv, cwd, env, dialect, tests, .. } = program;
     let env: Vec<(&str, &str)> = env.iter().map(|variable| (&*variable.key, &*variable.value)).collect();
-    let text = json!({"name": name, "argv": argv, "cwd": cwd, "env": env, "dialect": dialect}).to_string();
+    let text =
+        json!({"name": name, "argv": argv, "cwd": cwd, "env": env, "dialect": dialect, "tests": tests}).to_string();
     let path = path(dir, name);
     // A runner may be reading an earlier description at this moment.
     let new = path.with_extension("new");
@@ -49,8 +50,8 @@ pub fn all(dir: &Path) -> io::Result<Vec<TestProgram>> {
         if path.extension().is_some_and(|extension| extension == "json") {
             let told: Program = serde_json::from_slice(&std::fs::read(&path)?).map_err(io::Error::other)?;
             let env = told.env.into_iter().map(|(key, value)| KeyValue { key, value }).collect();
-            let Program { name, argv, cwd, dialect, .. } = told;
-            programs.push(TestProgram { name, argv, cwd, env, dialect, ..TestProgram::default() });
+            let Program { name, argv, cwd, dialect, tests, .. } = told;
+            programs.push(TestProgram { name, argv, cwd, env, dialect, tests, ..TestProgram::default() });
         }
     }
     programs.sort_by(|one, other| one.name.cmp(&other.name));

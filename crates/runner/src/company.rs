@@ -60,10 +60,6 @@ impl Company {
             }
             return RunnerMessage::Companion {};
         }
-        if result.outcome == Outcome::Skipped {
-            // A companion can stop the program early. The test has passed alone, and a skip would hide its failure.
-            (result.outcome, result.message) = (Outcome::Passed, String::new());
-        }
         if !result.crash.is_empty() {
             let crash = std::mem::take(&mut result.crash);
             result.outcome = Outcome::Failed;

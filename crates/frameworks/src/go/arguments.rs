@@ -129,16 +129,7 @@ impl Arguments {
 
     fn note(&mut self, name: &str, value: Option<String>) -> Result<(), String> {
         match name {
-            "run" => {
-                let divided = value.as_deref().map(alternatives).unwrap_or_default();
-                if divided.len() > 1 && divided.iter().any(|one| split(one).1.is_some()) {
-                    return Err(
-                        "muster cannot take -run with several alternatives if one of them names subtests: run muster once for each"
-                            .to_owned(),
-                    );
-                }
-                self.run = value;
-            }
+            "run" => self.run = value,
             "skip" => self.skip = value,
             "v" => self.verbose = is_on(value.as_deref()),
             "failfast" => self.fail_fast = is_on(value.as_deref()),
@@ -194,9 +185,12 @@ impl Arguments {
         (!skipped.is_empty()).then(|| any_of(&skipped))
     }
 
-    /// Returns the part of the pattern that selects subtests, for `-test.run`.
-    pub(super) fn subtests(&self) -> Option<&str> {
-        split(self.run.as_deref()?).1
+    /// Returns the selection that Go has given to a program. It includes flags from `GOFLAGS`.
+    pub(super) fn of_program(args: &[String]) -> Self {
+        let flags = || args.iter().take_while(|word| word.starts_with('-'));
+        let last = |name: &str| flags().filter_map(|word| word.strip_prefix(name)).last().map(str::to_owned);
+        let given = |name: &str| last(name).filter(|pattern| !pattern.is_empty());
+        Self { run: given("-test.run="), skip: given("-test.skip="), ..Self::default() }
     }
 }
 
@@ -232,7 +226,7 @@ mod tests {
         assert_eq!(read.packages, ["./a/...", "./b"]);
         assert_eq!(read.flags, ["-race", "-tags", "x,y", "--short", "-run=A/b", "-skip", "C"]);
         assert_eq!(read.own, ["-args", "-v", "x"], "those are the program's");
-        assert_eq!((read.listed(), read.subtests(), read.skipped()), ("A".into(), Some("b"), Some("C".into())));
+        assert_eq!((read.listed(), read.skipped()), ("A".into(), Some("C".into())));
     }
 
     #[test]
@@ -246,7 +240,6 @@ mod tests {
         ] {
             assert!(read(line).expect_err("refused").contains(word), "{line}");
         }
-        assert!(read("-run A/x|B").expect_err("refused").contains("alternatives"));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use std::thread;
 use muster_proto::Bytes;
 use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 
+use super::arguments::Arguments;
 use super::build::{self};
 use super::capture::{KEEP_VARIABLE, room};
 use super::listing;
@@ -112,13 +113,14 @@ impl<'a> Packages<'a> {
 
     /// Lists the tests of a package, and reports them.
     fn add(&self, mut start: Start) -> io::Result<()> {
+        let selection = Arguments::of_program(&start.args);
         start.args.retain(|word| !is_replaced(word));
         self.profile.as_ref().map_or(Ok(()), Profile::begin)?;
-        let listed = listing::list(&start, self.request.arguments);
-        self.assemble(&start, listed)
+        let listed = listing::list(&start, &selection);
+        self.assemble(&start, selection.run.as_deref(), listed)
     }
 
-    fn assemble(&self, start: &Start, listed: Result<Vec<String>, String>) -> io::Result<()> {
+    fn assemble(&self, start: &Start, run: Option<&str>, listed: Result<Vec<String>, String>) -> io::Result<()> {
         let name = names::of_package(Path::new(&start.cwd), &self.base);
         let mut listing = Listing::default();
         match listed {
@@ -126,9 +128,12 @@ impl<'a> Packages<'a> {
                 listing.notices.push(format!("{name} cannot list its tests ({why}): it runs as a whole"));
                 listing.wholes.push(Whole { name, command: whole(start) });
             }
+            Ok(tests) if tests.is_empty() && listing::has_only_main(start) => {
+                listing.wholes.push(Whole { name, command: whole(start) });
+            }
             Ok(tests) if tests.is_empty() => return Ok(()),
             Ok(tests) => {
-                let program = self.program(&name, start);
+                let program = self.program(&name, start, run, tests.len());
                 let group = if program.together { whole_group(&program.name) } else { 0 };
                 describe(self.request.dir, &program)?;
                 listing.programs.push(program);
@@ -139,26 +144,27 @@ impl<'a> Packages<'a> {
         Ok(())
     }
 
-    fn program(&self, name: &str, start: &Start) -> TestProgram {
+    fn program(&self, name: &str, start: &Start, run: Option<&str>, tests: usize) -> TestProgram {
         let mut programs = self.programs.lock().unwrap_or_else(PoisonError::into_inner);
         let program = TestProgram {
             name: program_name(name, &programs),
-            argv: self.argv(start),
+            argv: self.argv(start, run),
             cwd: start.cwd.clone(),
             env: start.added(&OURS).map(|(key, value)| variable(key, value)).collect(),
             dialect: "go".to_owned(),
             alone: self.request.isolate,
             together: !self.request.isolate,
+            tests: u32::try_from(tests).unwrap_or(0),
             ..TestProgram::default()
         };
         programs.push(program.clone());
         program
     }
 
-    fn argv(&self, start: &Start) -> Vec<String> {
-        let subtests = self.request.arguments.subtests().map(|subtests| format!("-test.run=/{subtests}"));
+    fn argv(&self, start: &Start, run: Option<&str>) -> Vec<String> {
+        let run = run.map(|run| format!("-test.run={run}"));
         let profile = self.profile.as_ref().map(|profile| format!("-test.coverprofile={}", profile.path()));
-        let head = start.program.clone().into_iter().chain([self.verbose.to_owned()]).chain(subtests).chain(profile);
+        let head = start.program.clone().into_iter().chain([self.verbose.to_owned()]).chain(run).chain(profile);
         head.chain(start.args.iter().filter(|word| *word != QUIET).cloned()).collect()
     }
 }
@@ -181,7 +187,6 @@ fn whole(start: &Start) -> CommandSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::go::arguments::Arguments;
     use crate::go::stop::Stop;
 
     fn request<'a>(dir: &'a Path, arguments: &'a Arguments, stop: &'a Stop) -> Request<'a> {
@@ -209,8 +214,8 @@ mod tests {
         let request = request(dir.path(), &arguments, &stop);
         let tell = |_| unreachable!("no package is added");
         let packages = Packages::new(&request, "-test.v=true", Profile::of(&request, dir.path()), &tell);
-        let wanted = ["/k/a.test", "-test.v=true", "-test.run=/b", "-test.coverprofile=/w/c.out"];
-        assert_eq!(packages.argv(&start), [&wanted[..], &kept].concat());
+        let wanted = ["/k/a.test", "-test.v=true", "-test.run=A/b", "-test.coverprofile=/w/c.out"];
+        assert_eq!(packages.argv(&start, Some("A/b")), [&wanted[..], &kept].concat());
     }
 
     #[test]
@@ -222,10 +227,10 @@ mod tests {
         let told = Mutex::new(Vec::new());
         let tell = |listing| told.lock().expect("no panic").push(listing);
         let packages = Packages::new(&request, "-test.v=true", None, &tell);
-        packages.assemble(&start, Err("exit status: 1".to_owned())).expect("told");
+        packages.assemble(&start, None, Err("exit status: 1".to_owned())).expect("told");
         let b = Start { cwd: "/w/b".into(), ..start };
-        packages.assemble(&b, Ok(vec!["TestA".into()])).expect("described");
-        packages.assemble(&b, Ok(Vec::new())).expect("nothing to tell");
+        packages.assemble(&b, None, Ok(vec!["TestA".into()])).expect("described");
+        packages.assemble(&b, None, Ok(Vec::new())).expect("nothing to tell");
         let told = told.lock().expect("no panic");
         assert_eq!((told.len(), told[0].wholes[0].name.as_str()), (2, "a"));
         assert!(told[0].notices[0].contains("exit status: 1"));

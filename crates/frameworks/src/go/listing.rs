@@ -27,9 +27,18 @@ pub(super) fn list(start: &Start, arguments: &Arguments) -> Result<Vec<String>, 
     Ok(tests)
 }
 
+/// Returns true if the program has no tests but a `TestMain`, which may run something else.
+pub(super) fn has_only_main(start: &Start) -> bool {
+    source_of(start).is_some_and(|main| main.contains(".TestMain(m)") && tests_of_main(&main) == Some(Vec::new()))
+}
+
+fn source_of(start: &Start) -> Option<String> {
+    fs::read_to_string(Path::new(start.program.as_deref()?).with_file_name(MAIN)).ok()
+}
+
 /// Returns the selected tests that `main` names. Returns `None` if `main` or a pattern is not understood.
 fn named(start: &Start, meant: &str, skipped: Option<&str>) -> Option<Vec<String>> {
-    let main = fs::read_to_string(Path::new(start.program.as_deref()?).with_file_name(MAIN)).ok()?;
+    let main = source_of(start)?;
     let (meant, skipped) = (Regex::new(meant).ok()?, skipped.map(Regex::new).transpose().ok()?);
     let is_meant = |name: &String| meant.is_match(name) && !skipped.as_ref().is_some_and(|skip| skip.is_match(name));
     Some(tests_of_main(&main)?.into_iter().filter(is_meant).collect())

@@ -235,8 +235,7 @@ impl<'a> BatchProcess<'a> {
         } else if running > 0 && !self.panicked {
             self.in_flight_crashed(runner, end, running > 1)?;
         } else if running == 0 && self.finished && matches!(end.code, Some(0 | EXIT_FAILED)) && !self.stops() {
-            // The program has run all requested tests that it has. It does not have the remaining ones.
-            return self.give_up(runner, "has no such test: was it rebuilt?");
+            return self.left_out(runner, end);
         } else if self.ended == 0 && running == 0 {
             return self.none_began(runner, end);
         }
@@ -344,6 +343,22 @@ impl<'a> BatchProcess<'a> {
                 ended_with(test.gone(Outcome::Crashed, &message), end)
             };
             runner.ended(result)?;
+        }
+        Ok(())
+    }
+
+    /// Handles a program that has ended in order, but without the remaining tests.
+    fn left_out(mut self, runner: &mut Runner, end: End) -> io::Result<()> {
+        if self.program.tests == 0 {
+            // The program was listed by an older muster, or is not the listed one.
+            return self.give_up(runner, "has no such test: was it rebuilt?");
+        }
+        if self.failed == 0 && end.code != Some(0) {
+            return self.none_began(runner, end);
+        }
+        for mut test in std::mem::take(self.tests).into_values() {
+            test.begin(runner)?;
+            runner.ended(test.gone(Outcome::Skipped, "not reported: its TestMain has changed -run or -v"))?;
         }
         Ok(())
     }

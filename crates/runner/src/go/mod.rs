@@ -35,7 +35,8 @@ pub(crate) fn execute(runner: &mut Runner, program: &Program, alone: bool, items
     let mut tests: BTreeMap<String, Test> =
         named.into_iter().map(|(name, item)| (name, Test::new(item, alone || asked.verbose))).collect();
     while !tests.is_empty() {
-        let rest = behind(&tests, alone).map(|name| tests.split_off(&name)).unwrap_or_default();
+        let behind = behind(&tests, alone).filter(|_| alone || !is_all(program, tests.len()));
+        let rest = behind.map(|name| tests.split_off(&name)).unwrap_or_default();
         let profile = asked.profile.as_ref().map(|_| coverage::own_in(&runner.dir, runner.id));
         let program = told(program, &asked, profile.as_deref(), tests.keys().map(String::as_str));
         BatchProcess::new(&program, &asked, alone, &mut tests).run(runner)?;
@@ -66,19 +67,26 @@ fn told<'a>(
     names: impl Iterator<Item = &'a str>,
 ) -> Program {
     let mut told = program.clone();
-    let mut subtests = String::new();
+    let mut own = None;
     told.argv.retain(|word| match word.strip_prefix(RUN) {
         Some(pattern) => {
-            subtests = pattern::split(pattern).1.map(|rest| format!("/{rest}")).unwrap_or_default();
+            own = Some(pattern.to_owned());
             false
         }
         // Remove these options: the program would use the last value.
         None => !(word.starts_with(PROFILE) || asked.marked && word == "-test.v=true"),
     });
-    let names: Vec<String> = names.map(pattern::quote).collect();
-    let run = format!("{RUN}^({})${subtests}", names.join("|"));
+    let names: Vec<&str> = names.collect();
+    let run =
+        if is_all(program, names.len()) { own } else { Some(pattern::narrowed(&own.unwrap_or_default(), &names)) };
     let profile = profile.map(|path| format!("{PROFILE}{}", path.display()));
     let at = told.argv.len().min(1);
-    told.argv.splice(at..at, std::iter::once(run).chain(profile));
+    told.argv.splice(at..at, run.map(|run| format!("{RUN}{run}")).into_iter().chain(profile));
     told
+}
+
+/// Returns true if so many tests are all that `go test` would run. Then the program gets the user's own selection, which a
+/// `TestMain` may look at.
+fn is_all(program: &Program, tests: usize) -> bool {
+    tests as u64 == u64::from(program.tests)
 }

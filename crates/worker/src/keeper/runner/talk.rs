@@ -222,7 +222,8 @@ impl Keeper {
         let task = current.start.task.unwrap_or_default();
         let blamed = self.runners.suspects.judge(task, program_of(&current.start), result);
         let result = blamed.as_ref().unwrap_or(result);
-        let needs_check = current.start.confirms && result.outcome == Outcome::Passed && !was_checked;
+        let is_green = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
+        let needs_check = current.start.confirms && is_green && !was_checked;
         // A suspect stays on this worker, because only this keeper knows the other suspects.
         if !current.revoked && (needs_check || !result.crash.is_empty()) {
             let mut start = Start { isolate: true, ..current.start };
