@@ -4,6 +4,7 @@
 //! without a slot. Both are stopped, fenced, killed and cleaned up like any other. Only the handling of their ends
 //! differs: [`ends`].
 
+mod backlog;
 mod choose;
 mod control;
 mod doubt;
@@ -25,10 +26,10 @@ use std::os::fd::BorrowedFd;
 use muster_frameworks::runner_protocol::KeeperMessage;
 use muster_proto::v1::{Start, StopCause};
 
+use backlog::Suites;
 pub(super) use choose::Next;
 use hub::Hub;
 pub(super) use process::{Runner, Template};
-use suite::Suites;
 use suspects::Suspects;
 
 use super::attempt::Attempt;

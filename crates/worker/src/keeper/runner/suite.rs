@@ -1,6 +1,5 @@
-//! Suites that a template has loaded: which of their tests wait here, and which runner gets them.
+//! Suites that a template has loaded: which runner gets their waiting tests.
 
-use std::collections::BTreeMap;
 use std::io;
 
 use muster_frameworks::runner_protocol::KeeperMessage;
@@ -10,122 +9,12 @@ use super::super::attempt::not_started;
 use super::super::needs::Needs;
 use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
-use super::process::{Current, Opening, Runner, Stage, Template};
-use super::stretch::{self, Pace, Stand, Waiting};
+use super::process::{Current, Runner, Stage, Template};
+use super::stretch::{self, Pace, Stand};
 use crate::limits::{QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LOW, SUITE_TURN_MS};
 
 /// Needs of a test that any runner of its suite can execute.
 pub(super) const ORDINARY: Needs = Needs { slots: 1, gpus: 0 };
-/// Weight of the history in the average duration of a suite's tests.
-const AVERAGE_WEIGHT: u64 = 7;
-
-/// The tests of one run that wait here for a runner.
-#[derive(Default)]
-struct Suite {
-    waiting: Waiting,
-    /// Moving average of the durations of ended tests, except those that set up a group; 0 if there is none.
-    average_us: u64,
-    /// True if the tests share something that can exist only once on this machine.
-    one_runner: bool,
-    /// First index of each group that stays whole.
-    begins: BTreeMap<u32, u32>,
-    /// The latest test with which a runner has begun a group.
-    opening: Opening,
-    /// Number of runners that were made for the suite.
-    runners: usize,
-}
-
-impl Suite {
-    /// Returns a test's position. If its group stays whole, the test follows the others of the group.
-    fn place(&mut self, start: &Start, whole: bool) -> u64 {
-        let index = start.task.unwrap_or_default().index;
-        let begin = if whole { *self.begins.entry(start.group).or_insert(index) } else { index };
-        u64::from(begin) << 32 | u64::from(index)
-    }
-}
-
-/// All suites, by run key.
-#[derive(Default)]
-pub(in super::super) struct Suites {
-    known: BTreeMap<u64, Suite>,
-    /// Run and place of each waiting test, by its token.
-    places: BTreeMap<u64, (u64, u64)>,
-}
-
-impl Suites {
-    fn add(&mut self, start: Start, place: u64) {
-        let run = start.task.unwrap_or_default().run;
-        self.places.insert(start.token, (run, place));
-        self.known.entry(run).or_default().waiting.insert(place, start);
-    }
-
-    pub(in super::super) fn take(&mut self, token: u64) -> Option<Start> {
-        let (run, place) = self.places.remove(&token)?;
-        self.known.get_mut(&run)?.waiting.remove(&place)
-    }
-
-    pub(super) fn waiting(&self) -> usize {
-        self.places.len()
-    }
-
-    pub(super) fn waiting_of(&self, run: u64) -> usize {
-        self.known.get(&run).map_or(0, |suite| suite.waiting.len())
-    }
-
-    /// Returns the waiting tests of a run.
-    pub(super) fn tests_of(&self, run: u64) -> impl Iterator<Item = &Start> {
-        self.known.get(&run).into_iter().flat_map(|suite| suite.waiting.values())
-    }
-
-    fn take_run(&mut self, run: u64) -> Vec<Start> {
-        let waiting = self.known.get_mut(&run).map(|suite| std::mem::take(&mut suite.waiting)).unwrap_or_default();
-        for start in waiting.values() {
-            self.places.remove(&start.token);
-        }
-        waiting.into_values().collect()
-    }
-
-    pub(super) fn take_all(&mut self) -> Vec<Start> {
-        self.places.clear();
-        self.known.values_mut().flat_map(|suite| std::mem::take(&mut suite.waiting).into_values()).collect()
-    }
-
-    /// Forgets a run that gets no more tests.
-    pub(super) fn forget(&mut self, run: u64) {
-        if self.waiting_of(run) == 0 {
-            self.known.remove(&run);
-        }
-    }
-
-    pub(super) fn needs_one_runner(&mut self, run: u64) {
-        self.known.entry(run).or_default().one_runner = true;
-    }
-
-    pub(super) fn count_runner(&mut self, run: u64) {
-        self.known.entry(run).or_default().runners += 1;
-    }
-
-    /// Returns the expected duration of a test with which a runner begins its group.
-    pub(super) fn opening_us(&self, start: &Start) -> u64 {
-        let latest = self.known.get(&start.task.unwrap_or_default().run).map(|suite| suite.opening);
-        // In history, only the test that began the group has the time of the setup.
-        let latest = latest.filter(|latest| start.expected_us == 0 || latest.group == start.group);
-        start.expected_us.max(latest.map_or(0, |latest| latest.us))
-    }
-
-    pub(super) fn observe_opening(&mut self, run: u64, opening: Opening) {
-        self.known.entry(run).and_modify(|suite| suite.opening = opening);
-    }
-
-    /// Records the duration of a test of the run.
-    pub(super) fn observe(&mut self, run: u64, wall_us: u64) {
-        let Some(suite) = self.known.get_mut(&run) else { return };
-        suite.average_us = match suite.average_us {
-            0 => wall_us.max(1),
-            average => ((average * AVERAGE_WEIGHT + wall_us) / (AVERAGE_WEIGHT + 1)).max(1),
-        };
-    }
-}
 
 impl Keeper {
     /// Adds a new or returned attempt to those that wait for a slot.
