@@ -51,6 +51,8 @@ pub(crate) const PLAIN_PROGRESS_EVERY: Duration = Duration::from_secs(5);
 pub(crate) const PLAIN_PROGRESS_IDLE_EVERY: Duration = Duration::from_secs(30);
 /// Number of slowest tests that are listed at the end.
 pub(crate) const SLOWEST_MAX: usize = 5;
+/// Number of lost attempts that are named for each lost worker. It may hold thousands.
+pub(crate) const LOST_ATTEMPTS_SHOWN_MAX: usize = 5;
 /// Number of table rows whose columns are aligned together.
 pub(crate) const TABLE_ROWS_MAX: usize = 1_000;
 /// Longest incomplete line of output that is held back, in bytes.

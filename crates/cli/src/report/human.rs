@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-use muster_proto::v1::{Note, NoteKind, Progress, RunSummary, TaskResult, TaskRow};
+use muster_proto::v1::{Note, NoteKind, Outcome, Progress, RunSummary, TaskResult, TaskRow};
 use muster_report::causes::Causes;
 
 use super::hints::Hints;
@@ -15,7 +15,7 @@ use super::sanitise::Colours;
 use super::tally::Tally;
 use super::{Event, Report, attempt, duration, failure, ledger, sanitise, shared_causes};
 use crate::args::run::ReportArgs;
-use crate::limits::{COLUMNS_DEFAULT, NAME_COLUMNS_MAX, SLOWEST_MAX};
+use crate::limits::{COLUMNS_DEFAULT, LOST_ATTEMPTS_SHOWN_MAX, NAME_COLUMNS_MAX, SLOWEST_MAX};
 use crate::style::Screen;
 
 /// Writes a report for people.
@@ -36,6 +36,8 @@ pub(crate) struct Human {
     causes: Causes,
     all_failures: bool,
     worker_was_lost: bool,
+    /// Number of attempts that were lost with the last lost worker.
+    lost_attempts: usize,
     /// True if the run repeats failed tasks. The report then explains why a failure was not repeated.
     repeats: bool,
 }
@@ -65,6 +67,7 @@ impl Human {
             causes: Causes::default(),
             all_failures: false,
             worker_was_lost: false,
+            lost_attempts: 0,
             repeats: false,
         }
     }
@@ -123,6 +126,22 @@ impl Human {
             return Ok(());
         }
         self.worker_was_lost |= matches!(note.kind(), NoteKind::WorkerLost | NoteKind::WorkerLeft);
+        if note.kind() == NoteKind::WorkerLost {
+            self.lost_attempts = 0;
+        }
+        if note.kind() == NoteKind::AttemptRetried && note.text.split([' ', ';']).nth(2) == Some(Outcome::Lost.word()) {
+            self.lost_attempts += 1;
+            match self.lost_attempts.checked_sub(LOST_ATTEMPTS_SHOWN_MAX + 1) {
+                Some(0) => {
+                    return self.put(&format!(
+                        "{}more attempts were lost; their tasks are retried, too\n",
+                        self.screen.style.yellow("RETRY   ")
+                    ));
+                }
+                Some(_) => return Ok(()),
+                None => {}
+            }
+        }
         let word = match note.kind() {
             NoteKind::AttemptRetried => "RETRY   ",
             NoteKind::FailureSuspect => "SUSPECT ",
@@ -412,6 +431,18 @@ pub(crate) mod tests {
         let text = paper.text();
         assert!(text.lines().all(|line| console::measure_text_width(line) <= 80), "{text}");
         insta::assert_snapshot!(text);
+    }
+
+    #[test]
+    fn few_lost_attempts_are_named() {
+        let paper = Paper::default();
+        let mut human = human(&paper);
+        let lost = note(NoteKind::AttemptRetried, "attempt 1 lost (its worker is gone); the task is retried", "x");
+        for _ in 0..2 {
+            human.event(Event::Note(&note(NoteKind::WorkerLost, "worker w lost", ""))).expect("paper");
+            (0..100).for_each(|_| human.event(Event::Note(&lost)).expect("paper"));
+        }
+        assert_eq!(paper.text().matches("RETRY").count(), 2 * (LOST_ATTEMPTS_SHOWN_MAX + 1));
     }
 
     #[test]
