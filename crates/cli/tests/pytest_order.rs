@@ -76,6 +76,23 @@ def test_a(request):
 }
 
 #[test]
+fn slow_suite_without_fork_is_loaded_once() {
+    let text = "\
+import threading, time
+open('loaded', 'a').write('once\\n')
+threading.Thread(target=threading.Event().wait, daemon=True).start()
+time.sleep(1.5)
+def test_a(): time.sleep(0.3)
+def test_b(): time.sleep(0.3)
+";
+    let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(0);
+    let first = suite.sandbox.lines("loaded").len();
+    suite.muster(&["--slots", "2"]).exits(0).says("2 selected = 2 passed");
+    assert_eq!((first > 1, suite.sandbox.lines("loaded").len() - first), (true, 1));
+}
+
+#[test]
 fn quick_run_that_was_killed_goes_on() {
     let text = "\
 import os

@@ -20,6 +20,7 @@ PRIVATE = (
     "MUSTER_RUNNER_STDIO",
     "MUSTER_COLLECT_SOCKET",
     "MUSTER_ONE_PROCESS",
+    "MUSTER_TEST_MS",
     "MUSTER_ONLY_WORKER",
     "MUSTER_FAILURES_MAX",
 )
@@ -51,6 +52,8 @@ class Context:
         # No other process will run tests of the suite.
         self.one_slot = given.get("MUSTER_SLOTS") == "1" and self.only_worker
         self.alone = self.one_slot or bool(given.get("MUSTER_ONE_PROCESS"))
+        # How long all tests took together in the last run; 0 if that is not known.
+        self.test_s = int(given.get("MUSTER_TEST_MS") or 0) / 1000
         # After so many failures the session is over, as pytest's --maxfail has it; 0: as that says. None: a test that fails may
         # be tried again, and only muster knows.
         told = given.get("MUSTER_FAILURES_MAX")

@@ -8,6 +8,7 @@ import sys
 import threading
 import warnings
 import weakref
+from time import monotonic
 
 from muster_pytest import capture, limits
 from muster_pytest.heap import Heap
@@ -59,6 +60,11 @@ def reason_against(watch):
     if watch.against is None:
         watch.against = look_at(watch)
     return watch.against
+
+
+def is_quicker_alone(context, began: float) -> bool:
+    """Whether loading the suite again in each slot would take longer than the slots can save."""
+    return 0 < context.test_s * (1 - 1 / context.slots) < monotonic() - began
 
 
 def look_at(watch):

@@ -22,6 +22,7 @@ class Plugin:
         self.wishes = options.Wishes()
         self.listener = Listener(context.collect)
         self.watch = environment.Watch()
+        self.began = forking.monotonic()
         self.seeded = forking.Seeded()
         self.loops = loops.Loops()
         self.connection = None
@@ -143,6 +144,10 @@ class Plugin:
             # One slot is exactly pytest.
             self.whole = role == "template" and bool(self.context.alone or self.listing.one_process)
         why = "" if failed or self.whole or role == "runner" else forking.reason_against(self.watch)
+        # A suite that stays in one process only because it is quick ends as it did in forked runners.
+        exact = bool(why or self.context.one_slot or self.listing.one_process)
+        if why and role == "template" and forking.is_quicker_alone(self.context, self.began):
+            self.whole, why = True, ""
         if role != "runner":
             self.tell(session, failed, why)
         if failed:
@@ -163,8 +168,6 @@ class Plugin:
             self.finished = True
             if self.whole:
                 self.template.end_whole(self.runner)
-        # A suite that stays in one process only because it is quick ends as it did in forked runners.
-        exact = bool(why or self.context.one_slot or self.listing.one_process)
         garbage.spare_collections(ran_tests=self.runner is not None, exact=exact)
         return True
 

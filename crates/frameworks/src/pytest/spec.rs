@@ -73,6 +73,11 @@ pub fn run_in_one_process(spec: &mut RunnerSpec) {
     spec.env.push(EnvVar { key: ONE_PROCESS.into(), value: "1".into() });
 }
 
+/// Tells the suite how long its tests took last time. If it cannot be forked, it weighs that against loading again.
+pub fn expect_test_time(spec: &mut RunnerSpec, us: u64) {
+    spec.env.push(EnvVar { key: "MUSTER_TEST_MS".into(), value: (us / 1_000).to_string().into() });
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -87,8 +87,8 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
     let is_new_here = matches!(draft.goal, Goal::Run { existing: None, .. }) && draft.context.place.cluster.is_none();
     let follow = draft.follow().await?;
     let mut context = context_of(&follow.run_id, &options);
-    if is_new_here && quick::is_quick(&follow.session, &options).await {
-        context.runner.iter_mut().for_each(pytest::run_in_one_process);
+    if let Some(runner) = context.runner.as_mut().filter(|_| is_new_here) {
+        quick::advise(&follow.session, &options, runner).await;
     }
     collect(follow, context).await
 }

@@ -1,18 +1,22 @@
 //! Detects suites that are so quick that a second process would cost more time than it saves.
 
+use muster_frameworks::pytest;
 use muster_proto::v1::{ListRunsRequest, RunOptions, RunSummary, RunnerSpec, Verdict};
 
 use crate::host::Session;
 use crate::limits::{QUICK_RUNS_LOOKED_AT, QUICK_TASK_TIME_US_MAX};
 
-/// Returns true if all tests run in the process that has loaded them. This is so if the same command took almost no
-/// time here before.
-pub(super) async fn is_quick(session: &Session, options: &RunOptions) -> bool {
+/// Has all tests run in the process that loads them, if the same command took almost no time here before.
+pub(super) async fn advise(session: &Session, options: &RunOptions, runner: &mut RunnerSpec) {
     let newest = ListRunsRequest { limit: QUICK_RUNS_LOOKED_AT, live_only: false };
     // If this fails, the next request fails too, and that error is reported.
-    let Ok(client) = session.client().await else { return false };
+    let Ok(client) = session.client().await else { return };
     let runs = client.list(newest).await.map(|reply| reply.runs).unwrap_or_default();
-    runs.iter().find(|run| is_same(run, options)).is_some_and(was_quick)
+    match runs.iter().find(|run| is_same(run, options)) {
+        Some(run) if was_quick(run) => pytest::run_in_one_process(runner),
+        Some(run) if is_typical(run) => pytest::expect_test_time(runner, run.task_time_us),
+        _ => {}
+    }
 }
 
 fn is_same(run: &RunSummary, options: &RunOptions) -> bool {
@@ -22,9 +26,14 @@ fn is_same(run: &RunSummary, options: &RunOptions) -> bool {
         && before.is_some_and(|before| before.cwd == options.cwd && argv(before) == argv(options))
 }
 
-fn was_quick(run: &RunSummary) -> bool {
+/// Returns true if all tests have run to their end.
+fn is_typical(run: &RunSummary) -> bool {
     let ledger = run.ledger.unwrap_or_default();
-    run.verdict() != Verdict::Cancelled && ledger.crashed == 0 && run.task_time_us <= QUICK_TASK_TIME_US_MAX
+    run.verdict() != Verdict::Cancelled && ledger.crashed == 0 && ledger.cancelled == 0
+}
+
+fn was_quick(run: &RunSummary) -> bool {
+    is_typical(run) && run.task_time_us <= QUICK_TASK_TIME_US_MAX
 }
 
 #[cfg(test)]
