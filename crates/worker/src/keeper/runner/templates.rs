@@ -81,7 +81,7 @@ impl Keeper {
         }
         let failed = template.process.is_none();
         self.runners.templates.insert(run.run_id.clone(), template);
-        if failed { self.tell_ended(&run.run_id, -1, 0) } else { Ok(()) }
+        if failed { self.tell_ended(never_ran(&run.run_id)) } else { Ok(()) }
     }
 
     /// Returns the template of a run that has leases here. Starts it if there is none.
@@ -190,15 +190,15 @@ impl Keeper {
     /// Ends the runners of a run in order, then their template. The worker is told when they have exited, or at once if
     /// there are none.
     pub(in super::super) fn end_runners(&mut self, now: Now, run_id: &str) -> io::Result<()> {
-        let Some(template) = self.runners.templates.get_mut(run_id) else { return self.tell_ended(run_id, -1, 0) };
+        let Some(template) = self.runners.templates.get_mut(run_id) else { return self.tell_ended(never_ran(run_id)) };
         if !template.ending {
             template.ending = true;
             template.printed_before_end = std::fs::metadata(&template.output_path).map_or(0, |file| file.len());
         }
         let id = template.id;
-        let over = match template.stage {
-            Stage::Over { exit_code, signal } => (exit_code, signal),
-            _ => (-1, 0),
+        let ended = match template.stage {
+            Stage::Over { exit_code, signal } => end_of(template, exit_code, signal),
+            _ => never_ran(run_id),
         };
         let serves = self.slots.iter().any(|slot| slot.runner.as_ref().is_some_and(|runner| runner.id == id));
         let gone = template.process.is_none() && !serves;
@@ -210,7 +210,7 @@ impl Keeper {
         }
         if gone {
             self.runners.templates.remove(run_id);
-            return self.tell_ended(run_id, over.0, over.1);
+            return self.tell_ended(ended);
         }
         self.finish_template(now, run_id);
         Ok(())
@@ -279,19 +279,12 @@ impl Keeper {
             if signal == 0 { format!("exit code {code}") } else { crate::system::signals::name(signal).to_owned() };
         template.stage = Stage::Failed { why: format!("its runner ended {when} ({how})") };
         remove(&directory);
-        let ended = RunnersEnded {
-            run_id: run_id.to_owned(),
-            exit_code: code,
-            signal,
-            run: template.context.told().run,
-            output_path: Bytes::copy_from_slice(template.output_path.as_os_str().as_bytes()),
-            output_from: template.printed_before_end,
-        };
+        let ended = end_of(template, code, signal);
         // A fenced template is not the suite's fault, so the next lease loads the suite again.
         if ending || fenced {
             self.runners.templates.remove(run_id);
         }
-        self.link.push(keeper_event::Kind::RunnersEnded(ended))
+        self.tell_ended(ended)
     }
 
     /// Handles the exit of a process that had loaded the suite and ran its tests.
@@ -307,12 +300,12 @@ impl Keeper {
             template.stage = Stage::Over { exit_code, signal };
             return Ok(());
         }
+        let ended = end_of(template, exit_code, signal);
         self.runners.templates.remove(run_id);
-        self.tell_ended(run_id, exit_code, signal)
+        self.tell_ended(ended)
     }
 
-    fn tell_ended(&mut self, run_id: &str, exit_code: i32, signal: u32) -> io::Result<()> {
-        let ended = RunnersEnded { run_id: run_id.to_owned(), exit_code, signal, ..Default::default() };
+    fn tell_ended(&mut self, ended: RunnersEnded) -> io::Result<()> {
         self.link.push(keeper_event::Kind::RunnersEnded(ended))
     }
 
@@ -325,6 +318,24 @@ impl Keeper {
         }
         Ok(())
     }
+}
+
+/// Returns the end of a template, with the place of what it printed then.
+fn end_of(template: &Template, exit_code: i32, signal: u32) -> RunnersEnded {
+    let RunContext { run, run_id, .. } = template.context.told();
+    let output_path = Bytes::copy_from_slice(template.output_path.as_os_str().as_bytes());
+    RunnersEnded {
+        run_id: run_id.clone(),
+        exit_code,
+        signal,
+        run: *run,
+        output_path,
+        output_from: template.printed_before_end,
+    }
+}
+
+fn never_ran(run_id: &str) -> RunnersEnded {
+    RunnersEnded { run_id: run_id.to_owned(), exit_code: -1, ..Default::default() }
 }
 
 fn remove(directory: &Path) {
