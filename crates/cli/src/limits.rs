@@ -90,6 +90,8 @@ pub(crate) const CONTROL_MAX: usize = 16;
 pub(crate) const COLLECT_DRAIN: Duration = Duration::from_millis(200);
 /// Longest wait for a process to exit after it has reported that there is no list.
 pub(crate) const COLLECT_END_WAIT_MAX: Duration = Duration::from_secs(1);
+/// Longest wait for the cleanup of a process that only lists tests. It may have to stop containers.
+pub(crate) const LISTER_END_WAIT_MAX: Duration = Duration::from_secs(30);
 /// Number of bytes of a test list that are read at once.
 pub(crate) const COLLECT_READ_BYTES: usize = 64 << 10;
 /// Number of bytes shown from the end of a framework's output when the framework exits early.

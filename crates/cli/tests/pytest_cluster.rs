@@ -79,3 +79,30 @@ class TestShop:
     let Some(looked) = run(&[("test_a.py".into(), module)], "2 selected = 1 passed + 1 failed") else { return };
     assert_eq!(looked.len(), 2);
 }
+
+#[test]
+fn suite_in_one_process_reports_its_end() {
+    let conftest = "\
+seen = []
+def pytest_runtest_call(item): seen.append(item.name)
+def pytest_sessionfinish():
+    if seen: open('$NOTED', 'a').write(' '.join(seen) + '\\n')
+";
+    let files = [("conftest.py".into(), conftest), ("test_a.py".into(), "def test_a(): pass\ndef test_b(): pass\n")];
+    let Some(ends) = run(&files, "2 selected = 2 passed") else { return };
+    assert_eq!(ends, ["test_a test_b"]);
+}
+
+#[test]
+fn process_that_only_lists_cleans_up() {
+    let conftest = "\
+import time
+def pytest_unconfigure(config):
+    if config.option.collectonly:
+        time.sleep(0.2)
+        open('$NOTED', 'a').write('cleaned\\n')
+";
+    let files = [("conftest.py".into(), conftest), ("test_a.py".into(), "def test_a(): pass\n")];
+    let Some(ends) = run(&files, "1 selected = 1 passed") else { return };
+    assert_eq!(ends, ["cleaned"]);
+}

@@ -64,6 +64,7 @@ def run(arguments):
     threads = processes.threads_left(plugin.runner) if plugin.whole else []
     if threads:
         processes.tell(threads)
+    if threads or context.role == "collect":
         leave(code, plugin.watch.opened, ())
     return code
 

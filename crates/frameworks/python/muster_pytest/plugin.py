@@ -156,6 +156,9 @@ class Plugin:
         if self.held is not None:
             self.held.discard()
             self.held.deaf = role == "collect"
+        if role == "collect" and self.listing.tests:
+            # By this, plugins know that they have nothing to report or to tidy.
+            session.config.option.collectonly = True
         if role == "collect" or (role == "template" and self.context.collect and not self.listing.tests):
             return True
         try:

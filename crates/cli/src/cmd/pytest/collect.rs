@@ -23,7 +23,10 @@ use super::{suite, verdict};
 use crate::exit_code::Failure;
 use crate::host::session::Notices;
 use crate::host::{Session, socket};
-use crate::limits::{COLLECT_DRAIN, COLLECT_END_WAIT_MAX, COLLECT_OUTPUT_BYTES_MAX, COLLECT_READ_BYTES, REDRAW_EVERY};
+use crate::limits::{
+    COLLECT_DRAIN, COLLECT_END_WAIT_MAX, COLLECT_OUTPUT_BYTES_MAX, COLLECT_READ_BYTES, LISTER_END_WAIT_MAX,
+    REDRAW_EVERY,
+};
 use crate::report::{Event, Reports, attempt};
 
 /// Reason why there is no listing.
@@ -67,6 +70,13 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
         }
         Ok(listing) => {
             loaded.printed.skip();
+            // The suite may have started a server or made files, which the workers would meet.
+            if !stays
+                && !listing.items.is_empty()
+                && tokio::time::timeout(LISTER_END_WAIT_MAX, &mut loaded.ended).await.is_err()
+            {
+                reports.tell(Event::Say("WARNING pytest did not end after it had listed the tests, and was killed"));
+            }
             follow.loaded = (stays || listing.items.is_empty()).then_some(loaded);
             Ok(Collected { listing, took: began.elapsed(), on: None })
         }
