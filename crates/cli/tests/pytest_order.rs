@@ -299,3 +299,27 @@ def test_step(number):
     let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
     suite.muster(&["--slots", "2"]).exits(0).says("60 selected = 60 passed");
 }
+
+/// As pytest-forked does it. The last failure is checked, so earlier ones also run while a time limit is pending.
+#[test]
+fn tests_in_forked_children_have_their_results() {
+    let conftest = "\
+import os, pickle, pytest
+from _pytest.runner import runtestprotocol
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item):
+    reading, writing = os.pipe()
+    if not os.fork():
+        os.write(writing, pickle.dumps([report._to_json() for report in runtestprotocol(item, log=False)]))
+        os._exit(0)
+    os.close(writing)
+    with open(reading, 'rb') as file: reports = pickle.load(file)
+    os.wait()
+    for report in reports: item.ihook.pytest_runtest_logreport(report=pytest.TestReport._from_json(report))
+    return True
+";
+    let text = "import time, pytest\n@pytest.mark.parametrize('n', range(12))\ndef test_n(n): time.sleep(0.02); assert n % 11\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", text)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(1).says("12 selected = 10 passed + 2 failed");
+}

@@ -1,6 +1,5 @@
 """Executes tests, one after another, as the keeper says."""
 
-import faulthandler
 import os
 import resource
 import sys
@@ -21,6 +20,7 @@ from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
 from muster_pytest.sequence import Sequence
 from muster_pytest.setups import Setups
+from muster_pytest.watchdog import Watchdog
 
 _usage, _self, _children = resource.getrusage, resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN
 _exit, _environ, _monotonic = os._exit, os.environ, time.monotonic
@@ -99,7 +99,7 @@ class Runner:
         self.overwrites = Overwrites(context.directory)
         self.idle = Idle(session.config)
         self.setups = Setups(self.idle)
-        self.words = self.captured = None
+        self.words = self.captured = self.watchdog = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
 
@@ -355,7 +355,8 @@ class Runner:
         before = self.missing_before(name)
         until = _monotonic() + limits.BEFORE_S
         # No test is in flight, so the keeper has no time limit for this.
-        faulthandler.dump_traceback_later(limits.BEFORE_S + limits.BEFORE_ONE_S, exit=True, file=self.words.descriptor)
+        self.watchdog = self.watchdog or Watchdog()
+        self.watchdog.start(limits.BEFORE_S + limits.BEFORE_ONE_S, self.words.descriptor)
         for (each, test), following in zip(before, [*(test for _, test in before[1:]), item]):
             if _monotonic() > until:
                 break
@@ -364,7 +365,7 @@ class Runner:
                 self.config.hook.pytest_runtest_protocol(item=test, nextitem=following)
             except self.endings as ending:
                 self.cut_short(test, ending)
-        faulthandler.cancel_dump_traceback_later()
+        self.watchdog.stop()
         self.reports = []
 
     def cut_short(self, item, ending):
@@ -455,8 +456,8 @@ class Runner:
 
     def before_teardown(self):
         self.ending = True
-        if self.token is None:
-            # One of those that run before the test that was asked for.
+        if self.token is None or self.connection.is_foreign():
+            # One of those that run before the test that was asked for, or one in a child, as with pytest-forked.
             return
         if self.attempt_failed and not self.given:
             # From its `want` on a test has no time limit, which its next attempt must have.

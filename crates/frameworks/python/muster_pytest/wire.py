@@ -84,6 +84,10 @@ class Connection:
         status = _fstat(self.descriptor)
         return status.st_dev, status.st_ino
 
+    def is_foreign(self) -> bool:
+        """Whether this process is a child of the one that has connected."""
+        return _getpid() != self.owner
+
     def ensure(self):
         """Connects again if the descriptor was lost, which only a test can have done."""
         if _getpid() != self.owner:
