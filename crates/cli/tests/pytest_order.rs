@@ -254,6 +254,9 @@ import os, time, pytest
 
 @pytest.mark.parametrize('number', range(24))
 def test_step(number):
+    # The others must not all end before the first one counts as long.
+    if number == 0: time.sleep(0.1)
+    while number > 0 and not os.path.exists('ran'): time.sleep(0.01)
     with open('ran', 'a') as file: file.write(f'{os.getpid()} {number:02}\\n')
     while number == 0 and len(open('ran').readlines()) < 24: time.sleep(0.01)
 ";
