@@ -122,6 +122,8 @@ pub(crate) const STRETCH_AHEAD_FACTOR: u64 = 4;
 pub(crate) const STRETCH_LEAD_PARTS: u64 = 16;
 /// Time that a test may hold up those behind it in its runner, if another slot could run them.
 pub(crate) const RECALL_MS: u64 = 30;
+/// Number of failures of a file that checks in the listed order must confirm before further ones are final at once.
+pub(crate) const CHECKED_FAILURES_MAX: u32 = 20;
 /// Number of runners of a suite for each slot, after which one is replaced only if it is [`SUITE_TURN_MS`] old.
 pub(crate) const QUICK_RENEWALS_PER_SLOT: usize = 8;
 /// Time that tests wait for their run to be cancelled after the framework has ended its session. After that they are

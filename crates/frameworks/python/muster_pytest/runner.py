@@ -329,7 +329,7 @@ class Runner:
         if result["outcome"] != "failed":
             return
         failure = reordered.signature(item.nodeid, result)
-        if not entry.get("in_order"):
+        if not entry.get("in_order") and not entry.get("settled"):
             result.update(self.sequence.doubt(entry["item"], failure in self.confirmed, collided))
             # This comes last: two runners that watch each other see nothing.
             may_watch = "doubtful" not in result and failure not in self.confirmed and entry.get("others") and self.context.directory

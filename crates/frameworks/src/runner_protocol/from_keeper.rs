@@ -74,6 +74,9 @@ pub struct Item {
     /// The test runs after all tests that are listed before it in its file.
     #[serde(default, skip_serializing_if = "is_default")]
     pub in_order: bool,
+    /// A failure is final, in whatever order the test ran.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub settled: bool,
     /// The test has crashed, or failed on another worker, so a pass says nothing about its order.
     #[serde(default, skip_serializing_if = "is_default")]
     pub confirms: bool,

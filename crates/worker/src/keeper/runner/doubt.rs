@@ -1,6 +1,6 @@
 //! Tests that failed out of the listed order or beside other tests, and that run once more in that order.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_proto::v1::Start;
 
@@ -9,6 +9,7 @@ use super::pick::program_of;
 use super::process::Runner;
 use super::stretch::file_of;
 use super::suite::ORDINARY;
+use crate::limits::CHECKED_FAILURES_MAX;
 
 fn run_of(start: &Start) -> u64 {
     start.task.unwrap_or_default().run
@@ -31,6 +32,28 @@ pub(super) fn company_of(checked: &[Start]) -> Vec<String> {
 
 fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
     runner.current.iter().map(|current| &current.start).chain(&runner.fed).chain(&runner.reserved)
+}
+
+/// What the checks of each run and file have shown: the number of confirmed failures, or `None` after a pass.
+#[derive(Default)]
+pub(super) struct Checked(BTreeMap<u64, BTreeMap<String, Option<u32>>>);
+
+impl Checked {
+    pub(super) fn note(&mut self, start: &Start, has_failed: bool) {
+        let count = self.0.entry(run_of(start)).or_default().entry(file_of(start).to_owned()).or_insert(Some(0));
+        *count = count.filter(|_| has_failed).map(|count| count.saturating_add(1));
+    }
+
+    /// Returns true if the order does not seem to matter in this test's file. Each check repeats the file from its
+    /// beginning, so checking all failures of a broken commit would take quadratic time.
+    pub(super) fn is_settled(&self, start: &Start) -> bool {
+        let count = self.0.get(&run_of(start)).and_then(|files| *files.get(file_of(start))?);
+        count.is_some_and(|count| count >= CHECKED_FAILURES_MAX)
+    }
+
+    pub(super) fn forget(&mut self, run: u64) {
+        self.0.remove(&run);
+    }
 }
 
 impl Keeper {
@@ -119,5 +142,23 @@ impl Keeper {
         batch.push(first);
         batch.sort_by_key(index_of);
         batch
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_is_settled_by_failures_without_a_pass() {
+        let [a, b, c] = ["a.py::t", "b.py::t", "c.py::t"].map(|item| Start { item: item.into(), ..Start::default() });
+        let mut checked = Checked::default();
+        checked.note(&b, false);
+        for _ in 0..CHECKED_FAILURES_MAX {
+            assert!(!checked.is_settled(&a));
+            checked.note(&a, true);
+            checked.note(&b, true);
+        }
+        assert_eq!([&a, &b, &c].map(|start| checked.is_settled(start)), [true, false, false]);
     }
 }

@@ -147,7 +147,8 @@ impl Keeper {
                 let in_order = self.runners.doubtful.contains_key(&(run, start.token));
                 let traceparent = self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start));
                 let (token, item, confirms) = (start.token, start.item.clone(), start.confirms);
-                Item { token, item, output, metrics, in_order, confirms, others, traceparent }
+                let settled = self.runners.checked.is_settled(start);
+                Item { token, item, output, metrics, in_order, settled, confirms, others, traceparent }
             })
             .collect();
         let alone = runner.isolated || program.is_some_and(|program| program.alone);

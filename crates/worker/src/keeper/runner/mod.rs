@@ -53,6 +53,7 @@ pub(super) struct Runners {
     doubtful: BTreeMap<(u64, u64), bool>,
     /// Runs that a failure in doubt may end.
     stop_early: BTreeSet<u64>,
+    checked: doubt::Checked,
     suspects: Suspects,
     pub(super) suites: Suites,
 }
@@ -99,6 +100,7 @@ impl Runners {
         self.drained.remove(&run);
         self.stop_early.remove(&run);
         self.suspects.forget(run);
+        self.checked.forget(run);
         self.groups_that_go_on.retain(|(of, _)| *of != run);
         self.doubtful.retain(|(of, _), _| *of != run);
     }

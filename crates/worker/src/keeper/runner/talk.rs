@@ -219,6 +219,9 @@ impl Keeper {
             return;
         }
         let was_checked = self.runners.doubtful.remove(&test).is_some();
+        if was_checked && !current.start.confirms && result.outcome != Outcome::Skipped {
+            self.runners.checked.note(&current.start, result.outcome != Outcome::Passed);
+        }
         let task = current.start.task.unwrap_or_default();
         let blamed = self.runners.suspects.judge(task, program_of(&current.start), result);
         let result = blamed.as_ref().unwrap_or(result);
