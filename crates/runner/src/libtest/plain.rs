@@ -80,9 +80,9 @@ pub(super) fn execute(
     }
     let until = runner.printed.bytes()?;
     let summary = Summary::read(runner.printed.part(from, until)?)?;
-    let is_spoilt = summary.failed.is_empty() && end.code != Some(0);
     let output_of = |name: &String| waiting.get_key_value(name).map(|(name, item)| (&**name, Path::new(&item.output)));
     let failed: Vec<(&str, &Path)> = summary.failed.iter().filter_map(output_of).collect();
+    let is_spoilt = failed.is_empty() && end.code != Some(0);
     sections::split(runner.printed.part(from, until)?, Wanted { failed: &failed, passed: &[], in_turn: false })?;
     while let Some((name, item)) = waiting.pop_first() {
         let of = |outcome| TestResult { token: item.token, outcome, ..TestResult::default() };
