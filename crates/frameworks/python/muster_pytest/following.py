@@ -103,6 +103,9 @@ class Following:
             raise AttributeError(name)
         decision = self._runner.decide(must_know=True)
         if decision is NOTHING:
+            if callable(getattr(type(self._item), name, None)):
+                # SQLAlchemy's plugin asks for the next test's class, unless `nextitem is None`.
+                return lambda *_, **__: () if name.startswith(("iter", "list")) else None
             return "" if name in ("nodeid", "name") else None
         if decision is ANY:
             # Asked before the test was over: it is not known, and is taken to be of the same kind.
