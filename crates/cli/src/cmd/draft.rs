@@ -11,7 +11,9 @@ use super::follow::{Follow, PendingSession};
 use crate::args::needs::Need;
 use crate::args::run::{Hosting, ReportArgs};
 use crate::exit_code::Failure;
+use crate::host::files::HostFile;
 use crate::host::private_env;
+use crate::out;
 use crate::workspace::Plan;
 
 /// The tasks that a command wants, of those that the framework lists.
@@ -104,10 +106,18 @@ impl<'a> Draft<'a> {
     }
 
     /// Encrypts the environment of a new local run. A cluster has its own key.
-    pub(super) fn conceal_environment(&mut self) {
-        if self.context.place.cluster.is_none() {
+    pub(super) async fn conceal_environment(&mut self) -> Result<(), Failure> {
+        let place = &self.context.place;
+        if place.cluster.is_some() {
+            return Ok(());
+        }
+        self.follow().await?;
+        if HostFile::read(place).is_some_and(|host| !host.decrypts) {
+            out::complain("the run's environment is stored as plain text: an older muster hosts this project");
+        } else {
             private_env::conceal(&mut self.open.options.get_or_insert_default().env, &self.private);
         }
+        Ok(())
     }
 
     /// Shuts down cleanly without a run.

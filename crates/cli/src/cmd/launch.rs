@@ -63,7 +63,7 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
     match existing {
         None => {
             draft.send_files(built).await?;
-            draft.conceal_environment();
+            draft.conceal_environment().await?;
         }
         Some((mut reader, run)) => {
             let specs = resume::specs_of(&mut reader, &run).await?;

@@ -23,6 +23,9 @@ pub(crate) struct HostFile {
     pub(crate) version: String,
     /// Number of tasks that the process runs at once.
     pub(crate) slots: u32,
+    /// True if the process can decrypt environments. That of the first release cannot.
+    #[serde(default)]
+    pub(crate) decrypts: bool,
 }
 
 impl HostFile {
@@ -225,7 +228,7 @@ mod tests {
     fn partial_host_file_is_ignored() {
         let (_dir, place) = place();
         assert_eq!(HostFile::read(&place), None);
-        let host = HostFile { pid: 7, socket: "/x/s".into(), version: "0.1.0".into(), slots: 2 };
+        let host = HostFile { pid: 7, socket: "/x/s".into(), version: "0.1.0".into(), slots: 2, decrypts: true };
         host.write(&place).expect("writable");
         assert_eq!(HostFile::read(&place), Some(host));
         std::fs::write(place.data.host(), "{\"pid\":").expect("writable");

@@ -86,6 +86,7 @@ impl Host {
             socket: socket.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             slots,
+            decrypts: true,
         };
         file.write(place)?;
         // The state is smallest before a run, and the suite has yet to load.

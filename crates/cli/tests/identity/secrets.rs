@@ -175,6 +175,7 @@ fn killed_local_run_resumes_with_its_environment() {
         let line = "run --cmds jobs.txt --shell --run-id r --env URL";
         let run = sandbox.start_command("run", local(&sandbox, "home", &[("URL", "first")], line));
         until(|| sandbox.path("seen").exists() && !sandbox.lines("seen").is_empty(), || run.stderr());
+        until(|| sandbox.json("runs --data-dir data --output json")[0]["sealed"] == true, || run.stdout());
         run.kill();
         sandbox.write("go", "");
         if home == "elsewhere" {
