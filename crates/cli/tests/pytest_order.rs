@@ -326,25 +326,3 @@ def pytest_runtest_protocol(item):
     let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", text)]) else { return };
     suite.muster(&["--slots", "2"]).exits(1).says("12 selected = 10 passed + 2 failed");
 }
-
-/// As SQLAlchemy's plugin does it. The check of a failure always begins before its runner knows that nothing follows.
-#[test]
-fn plugin_may_ask_the_next_test_for_its_class() {
-    let conftest = "\
-import pytest
-
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_teardown(item, nextitem):
-    yield
-    if nextitem is not None: nextitem.getparent(pytest.Class), list(nextitem.iter_markers())
-";
-    let text = "\
-import pytest
-from shop import shelf
-def test_open(): shelf().append('bread')
-@pytest.mark.parametrize('number', range(60))
-def test_buy(number): assert shelf()
-";
-    let Some(suite) = Suite::new(&[SHOP, ("conftest.py", conftest), ("test_a.py", text)]) else { return };
-    suite.muster(&["--slots", "2"]).exits(0).says("61 selected = 61 passed");
-}

@@ -158,3 +158,22 @@ def test_a_collector_with_a_teardown_of_its_own_counts_as_shared(suite, keeper):
     assert runner.channel.silent()
     runner.channel.send("drained")
     assert "file broke" in runner.until("result")["message"]
+
+
+def test_methods_of_a_next_test_that_never_comes_find_nothing(suite, keeper):
+    """SQLAlchemy's plugin calls them unless `nextitem is None`."""
+    suite(
+        conftest="""
+        import pytest
+        def pytest_runtest_teardown(nextitem):
+            assert nextitem.getparent(pytest.Class) is None and not list(nextitem.iter_markers())
+        """,
+        test_a="def test_0(): pass\n",
+    )
+    keeper.load()
+    runner = keeper.fork()
+    runner.until("want")
+    runner.give("test_a.py::test_0")
+    runner.until("want")
+    runner.channel.send("drained")
+    assert runner.until("result")["outcome"] == "passed"
