@@ -1,5 +1,4 @@
-//! A test may fail only because of other tests in its process. This decides when a later pass is therefore checked among
-//! them, and names them.
+//! Other tests in the same process can make a test fail. So after such a failure, a pass is checked among those tests.
 
 use muster_proto::limits::COMPANY_BYTES_MAX;
 use muster_proto::v1::{Attempt, Outcome};

@@ -24,7 +24,7 @@ use crate::{environment, out};
 const KEY_VARIABLE: &[u8] = b"\0key";
 const MARK: &[u8] = b"\0";
 
-/// Encrypts inherited values, those that look like secrets, and those with the `named` names. Other values were typed
+/// Encrypts inherited values, those that look like secrets, and the variables in `named`. Other values were typed
 /// with `--env NAME=VALUE`, and could not be found again without the key.
 pub(crate) fn conceal(env: &mut Vec<EnvVar>, named: &BTreeSet<Bytes>) {
     let (path, key) = match own_key() {

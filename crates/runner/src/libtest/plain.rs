@@ -18,7 +18,7 @@ pub(super) fn is_needed(printed: &[u8]) -> bool {
     String::from_utf8_lossy(printed).lines().any(|line| line.contains("--logfile") && !line.contains("deprecated"))
 }
 
-/// What the harness has printed about its tests.
+/// Failed and ignored tests, as read from the output of the harness.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Summary {
     /// In the order in which they failed.

@@ -34,7 +34,7 @@ fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
     runner.current.iter().map(|current| &current.start).chain(&runner.fed).chain(&runner.reserved)
 }
 
-/// What the checks of each run and file have shown: the number of confirmed failures, or `None` after a pass.
+/// Number of confirmed failures, by run and file. It is `None` once a test of the file has passed its check.
 #[derive(Default)]
 pub(super) struct Checked(BTreeMap<u64, BTreeMap<String, Option<u32>>>);
 
