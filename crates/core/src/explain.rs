@@ -37,7 +37,7 @@ pub fn why(state: &State, run: &Run, index: u32) -> Vec<String> {
     }));
     if !matches!(task.phase(), Phase::Ended(_)) {
         lines.extend(state.sessions().filter(|session| session.could_ever_fit(task.fit())).filter_map(|session| {
-            let (name, why) = (session.name(), refuses(state, session)?);
+            let (name, why) = (session.name(), refuses(state, session, Some(run.key()))?);
             Some(format!("worker {name} gets no new tasks: {why}"))
         }));
     }
@@ -196,8 +196,8 @@ fn demands(state: &State, run: &Run, fit: &Fit) -> Option<Vec<String>> {
     Some(lines)
 }
 
-/// Returns why a worker takes no new work, or `None` if it does.
-fn refuses(state: &State, session: &Session) -> Option<String> {
+/// Returns why a worker takes no new work, of this run if one is given, or `None` if it does.
+fn refuses(state: &State, session: &Session, run: Option<u64>) -> Option<String> {
     if session.draining() {
         return Some("it drains".into());
     }
@@ -221,7 +221,7 @@ fn refuses(state: &State, session: &Session) -> Option<String> {
         (Trust::Probed(_), Some(circuit)) => {
             Some(format!("its circuit is half open, it gets one trial task at a time: {}", circuit.reason()))
         }
-        (Trust::HeldBack, _) => {
+        (Trust::HeldBack, _) if run.is_none_or(|run| state.holds_back(session.name(), run)) => {
             let doubted = state.doubted(session.name());
             Some(format!("{doubted} of its failures wait for confirmation by another worker"))
         }
@@ -309,7 +309,7 @@ impl Stranded {
     /// Returns the reason why each worker cannot run the tasks, for the first `workers_max` workers.
     pub fn reasons(&self, state: &State, workers_max: usize) -> Vec<String> {
         let reason = |session: &Session| {
-            let (name, why) = (session.name(), refuses(state, session).unwrap_or_default());
+            let (name, why) = (session.name(), refuses(state, session, None).unwrap_or_default());
             unfit(session, self.fit.as_deref()).unwrap_or_else(|| format!("worker {name}: {why}"))
         };
         state.sessions().take(workers_max).map(reason).collect()

@@ -11,12 +11,20 @@ use muster_core::state::Trust;
 use muster_core::{Effect, State, explain, schedule};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;
+use muster_proto::version::LOG_ENTRY_FORMAT;
 
 /// Creates a run of many tasks and the workers w1, w2, ... with one slot each. Failures must be confirmed.
 fn world(workers: u64) -> World {
+    world_in(LOG_ENTRY_FORMAT, workers)
+}
+
+fn world_in(format: u32, workers: u64) -> World {
     let mut options = RunOptions { infra_retries: 100, ..Default::default() };
     options.set_confirm_failures(ConfirmFailures::Auto);
-    let mut world = World::with_run(options, (0..200).map(|number| task(&format!("t{number}"))).collect());
+    let mut world = World { format, ..World::new() };
+    world.open(options).expect("opened");
+    world.add(0, (0..200).map(|number| task(&format!("t{number}"))).collect()).expect("added");
+    world.seal(200).expect("sealed");
     for number in 1..=workers {
         world.register(&format!("w{number}"), 1);
     }
@@ -171,6 +179,32 @@ fn doubted_worker_only_confirms() {
     assert_eq!(world.grant(first[0], 2), 1);
     world.finish(first[0], Outcome::Failed).expect("taken");
     assert!(grant_any(&mut world, 1).is_some(), "one of its own was its test's fault");
+}
+
+#[test]
+fn doubted_worker_serves_other_runs() {
+    for (format, runs) in [(4, vec![]), (5, vec![2])] {
+        let mut world = world_in(format, 2);
+        assert_eq!((0..5).filter_map(|_| execute(&mut world, 1, Outcome::Failed)).count(), 5);
+        let options = world.state.run_by_id(RUN).map(|run| run.options().clone());
+        let other = OpenRun { run_id: "r2".into(), client: "c".into(), project: "p".into(), options };
+        world.apply(Kind::OpenRun(Box::new(other))).expect("opened");
+        let tasks = vec![task("a"), task("b")];
+        world.apply(Kind::AddTasks(AddTasks { run_id: "r2".into(), seq: 0, tasks })).expect("added");
+        let plan = |world: &World| schedule::plan(&world.state, &BTreeMap::from([(1, 1)]));
+        assert_eq!(Vec::from_iter(plan(&world).iter().map(|grant| grant.task.expect("a task").run)), runs);
+
+        let at = TaskRef::at(2, 0);
+        let grants = vec![Grant { task: Some(at), session: 1 }];
+        world.apply(Kind::GrantLeases(GrantLeases { grants })).expect("answered");
+        let lease = world.state.task(at).expect("a task").lease();
+        assert_eq!(lease.is_some(), format == 5);
+        let Some(lease) = lease else { continue };
+        let mut report = AttemptReport { task: Some(at), token: lease.token, ..Default::default() };
+        report.set_outcome(Outcome::Failed);
+        world.apply(Kind::FinishAttempts(FinishAttempts { session: 1, reports: vec![report] })).expect("taken");
+        assert_eq!(plan(&world), [], "one failure closes that run, too");
+    }
 }
 
 #[test]

@@ -18,8 +18,12 @@ const LOGS: [(&[u8], u128); 7] = [
 ];
 
 /// Checksums of all logs together, from format 2 on. A new format adds a value, and changes none.
-const LATER: [u128; LOG_ENTRY_FORMAT as usize - 1] =
-    [0x136456db9dd262707666c2339a87bd91, 0x681512cf27567831e2eb7c125a6244cd, 0x6a2d2a4d090e604bf10fa92991936fc7];
+const LATER: [u128; LOG_ENTRY_FORMAT as usize - 1] = [
+    0x136456db9dd262707666c2339a87bd91,
+    0x681512cf27567831e2eb7c125a6244cd,
+    0x6a2d2a4d090e604bf10fa92991936fc7,
+    0xbb01796e8f582546ec7db8346a2a1097,
+];
 
 /// Combines the checksums of the states after each entry.
 fn replay(mut log: &[u8], format: u32) -> u128 {

@@ -13,6 +13,10 @@ pub(super) fn as_written(format: u32, command: &mut Command) {
     }
     // Only entries that were never written have no format.
     command.kind.take_if(|kind| format > 0 && first_format(kind) > format);
+    if let Some(Kind::OpenRun(command)) = command.kind.as_mut().filter(|_| (1..5).contains(&format)) {
+        let runner = command.options.iter_mut().flat_map(|options| &mut options.runner);
+        runner.flat_map(|runner| &mut runner.programs).for_each(|program| program.twins.clear());
+    }
     if format != 1 {
         return;
     }

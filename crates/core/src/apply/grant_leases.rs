@@ -36,7 +36,8 @@ impl State {
             return false;
         }
         let session = self.stored.sessions.get(&grant.session);
-        if !session.is_some_and(|session| has_room(session, task) && self.trust(session.name()).allows(task.fit())) {
+        let is_trusted = |session: &Session| self.trust_in(session.name(), at.run).allows(task.fit());
+        if !session.is_some_and(|session| has_room(session, task) && is_trusted(session)) {
             return false;
         }
         if !self.locks_are_free(task.fit()) {

@@ -57,9 +57,11 @@ impl State {
         Arc::make_mut(&mut run.suspects).insert(at.index, suspicion);
         self.stored.totals.suspects += 1;
         self.index.suspect(at, &worker, true);
-        if self.doubted(&worker) == FAILURE_THRESHOLD {
+        let doubted = self.doubted(&worker);
+        let closes_run = context.format >= 5 && self.doubted_in(&worker, at.run).nth(1).is_none();
+        if doubted == FAILURE_THRESHOLD || (doubted > FAILURE_THRESHOLD && closes_run) {
             let is_own = |at| self.task(at).and_then(|task| task.fit()).is_none_or(|fit| fit.elsewhere.is_none());
-            self.want_back(context, &worker, is_own);
+            self.want_back(context, &worker, |at| is_own(at) && self.holds_back(&worker, at.run));
         }
     }
 

@@ -43,7 +43,7 @@ pub(crate) fn due(state: &State) -> Vec<Demand<'_>> {
             continue;
         }
         // Nothing is reserved for tasks that no worker will take.
-        let Some(session) = least_busy(state, fit, &sessions) else { continue };
+        let Some(session) = least_busy(state, run, fit, &sessions) else { continue };
         let session = fit.exclusive.then_some(session);
         locks.extend(&fit.locks);
         sessions.extend(session);
@@ -61,10 +61,10 @@ pub(crate) fn kept_sessions(state: &State) -> BTreeSet<u64> {
 }
 
 /// Returns the session with the fewest leases that takes tasks with this fit and is not kept yet.
-fn least_busy(state: &State, fit: &Fit, kept: &BTreeSet<u64>) -> Option<u64> {
+fn least_busy(state: &State, run: u64, fit: &Fit, kept: &BTreeSet<u64>) -> Option<u64> {
     let takes = state.sessions().filter(|session| {
         let able = !kept.contains(&session.id()) && state.is_of_use(session, Some(fit));
-        able && state.trust(session.name()).allows(Some(fit))
+        able && state.trust_in(session.name(), run).allows(Some(fit))
     });
     takes.min_by_key(|session| (session.lease_count(), session.id())).map(|session| session.id())
 }

@@ -111,7 +111,7 @@ impl<'a> Plan<'a> {
         match room {
             Some(room) => self.grant(room, pick),
             None if self.rooms.best_for(pick.queue, &self.work, |_| true).is_some() => self.work.park(pick),
-            None => self.work.set_aside(pick.queue),
+            None => self.work.set_aside(pick.queue, self.rooms.has_held_back),
         }
     }
 
@@ -123,7 +123,7 @@ impl<'a> Plan<'a> {
                 self.grant(room, pick);
                 return true;
             }
-            self.work.set_aside(pick.queue);
+            self.work.set_aside(pick.queue, self.rooms.has_held_back);
         }
         false
     }

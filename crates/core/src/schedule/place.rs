@@ -20,6 +20,7 @@ type Place = (bool, u32, Reverse<usize>);
 /// A session that wants leases.
 pub(super) struct SessionCapacity<'a> {
     session: &'a Session,
+    state: &'a State,
     trust: Trust,
     credits: u32,
     /// Credits at the beginning of the plan.
@@ -54,6 +55,8 @@ struct Open<'a> {
 pub(super) struct Rooms<'a> {
     rooms: Vec<SessionCapacity<'a>>,
     state: &'a State,
+    /// True if a session may take tasks of only some runs.
+    pub(super) has_held_back: bool,
     /// Locks that this plan has granted or reserved.
     locked: BTreeSet<&'a str>,
     /// Number of sessions that have credits left.
@@ -91,7 +94,8 @@ impl<'a> Rooms<'a> {
                 having.entry(*group).or_default().insert(at);
             }
         }
-        Self { state, locked: BTreeSet::new(), left: rooms.len(), rooms, by_label, having, own: Default::default() }
+        let (left, has_held_back) = (rooms.len(), rooms.iter().any(|room| room.trust == Trust::HeldBack));
+        Self { state, has_held_back, locked: BTreeSet::new(), left, rooms, by_label, having, own: Default::default() }
     }
 
     /// Finds the next tasks of the groups that sessions have begun.
@@ -140,14 +144,14 @@ impl<'a> Rooms<'a> {
             return None;
         }
         let places = self.by_label.get(&label)?.iter().rev().map(|(_, _, Reverse(at))| *at);
-        places.into_iter().find(|at| willing(&self.rooms[*at]) && self.rooms[*at].fits(fit))
+        places.into_iter().find(|at| willing(&self.rooms[*at]) && self.rooms[*at].fits(queue, work))
     }
 
     /// Returns this session if it has room for one task of this queue.
     pub(super) fn of_session(&self, session: u64, queue: QueueId, work: &Work<'_>) -> Option<usize> {
         let at = self.rooms.binary_search_by_key(&session, |room| room.session.id()).ok()?;
         let (room, fit) = (&self.rooms[at], work.fit(queue));
-        (room.credits > 0 && room.fits(fit) && self.locks_are_free(fit)).then_some(at)
+        (room.credits > 0 && room.fits(queue, work) && self.locks_are_free(fit)).then_some(at)
     }
 
     fn locks_are_free(&self, fit: Option<&Fit>) -> bool {
@@ -250,8 +254,11 @@ impl<'a> Rooms<'a> {
 
     /// Returns the task that continues the group or file of a granted one, even if the session has no credits left.
     pub(super) fn more_after(&self, at: usize, pick: Pick, work: &Work<'_>) -> Option<Pick> {
-        let room = Some(&self.rooms[at]).filter(|room| room.leases_left > 0 && room.trust == Trust::Full)?;
-        let can_go = |queue: &QueueId| room.fits(work.fit(*queue)) && self.locks_are_free(work.fit(*queue));
+        let room = Some(&self.rooms[at]).filter(|room| room.leases_left > 0)?;
+        if room.trust_in(work.run(pick.queue)) != Trust::Full {
+            return None;
+        }
+        let can_go = |queue: &QueueId| room.fits(*queue, work) && self.locks_are_free(work.fit(*queue));
         if pick.group == 0 {
             return work.next_in_file(pick).filter(|next| can_go(&next.queue));
         }
@@ -312,6 +319,7 @@ impl<'a> SessionCapacity<'a> {
         let leases_left = session.leases_max().saturating_sub(session.lease_count());
         Self {
             session,
+            state,
             trust,
             credits,
             asked: credits,
@@ -338,9 +346,14 @@ impl<'a> SessionCapacity<'a> {
         self.open.len() >= self.session.slots() as usize
     }
 
-    fn fits(&self, fit: Option<&Fit>) -> bool {
+    fn trust_in(&self, run: u64) -> Trust {
+        if self.trust == Trust::HeldBack { self.state.trust_in(self.session.name(), run) } else { self.trust }
+    }
+
+    fn fits(&self, queue: QueueId, work: &Work<'_>) -> bool {
+        let fit = work.fit(queue);
         let planned = |name: &str| self.planned.get(name).copied().unwrap_or(0);
-        self.trust.allows(fit)
+        self.trust_in(work.run(queue)).allows(fit)
             && self.session.could_ever_fit(fit)
             && self.session.has_company_for(fit)
             && !(self.granted && fit.is_some_and(|fit| fit.exclusive))
@@ -371,7 +384,7 @@ impl<'a> SessionCapacity<'a> {
             }
             let queues = open.fits.into_iter().flatten().map(|fit| (line, *fit));
             let next = |queue| work.next_of(queue, group, open.span, self.session.id());
-            queues.filter(|queue| self.fits(work.fit(*queue))).filter_map(next).min()
+            queues.filter(|queue| self.fits(*queue, work)).filter_map(next).min()
         };
         let mut equal = open.chunk_by(|(_, one), (_, other)| one.leases == other.leases);
         equal.find_map(|groups| groups.iter().filter_map(of_group).min())

@@ -97,8 +97,8 @@ pub(super) struct Work<'a> {
     shares: Shares,
     runs: Order,
     queues: BTreeMap<QueueId, Queue<'a>>,
-    /// Fits for which no session has room.
-    refused: BTreeSet<u32>,
+    /// Fits for which no session has room: in one line, or in any.
+    refused: BTreeSet<(Option<usize>, u32)>,
     /// Free groups that only sessions with enough open groups could take.
     parked: Vec<(usize, ReadyKey, Source)>,
     /// Queues with groups that other sessions may take from.
@@ -186,10 +186,10 @@ impl<'a> Work<'a> {
                     self.open_next(line, heads);
                     continue;
                 }
-                Source::Single(fit) if !self.refused.contains(&fit) => {
+                Source::Single(fit) if !self.is_refused((line, fit)) => {
                     self.single((line, fit)).map(|key| (key, fit, 0))
                 }
-                Source::Group(fit) if !self.refused.contains(&fit) => {
+                Source::Group(fit) if !self.is_refused((line, fit)) => {
                     self.free_group((line, fit)).map(|(key, group)| (key, fit, group))
                 }
                 Source::Single(_) | Source::Group(_) => None,
@@ -208,7 +208,7 @@ impl<'a> Work<'a> {
         next.pop();
         let Some((_, fit)) = all[heads].next().copied() else { return };
         next.extend(all[heads].clone().next().map(|(key, _)| Reverse((*key, Source::Heads(heads)))));
-        if self.refused.contains(&fit) {
+        if self.is_refused((line, fit)) {
             return;
         }
         self.look_at((line, fit));
@@ -262,9 +262,13 @@ impl<'a> Work<'a> {
             && self.state.pinned_to(run, group, self.fit(queue)).is_none()
     }
 
-    /// Sets a fit aside, because no session has room for its tasks.
-    pub(super) fn set_aside(&mut self, (_, fit): QueueId) {
-        self.refused.insert(fit);
+    /// Sets a fit aside, because no session has room for its tasks. `only_of_run`: other runs may find room.
+    pub(super) fn set_aside(&mut self, (line, fit): QueueId, only_of_run: bool) {
+        self.refused.insert((only_of_run.then_some(line), fit));
+    }
+
+    fn is_refused(&self, (line, fit): QueueId) -> bool {
+        self.refused.contains(&(None, fit)) || self.refused.contains(&(Some(line), fit))
     }
 
     /// Sets the most urgent group aside, because only sessions with enough open groups have room for it.
@@ -374,7 +378,7 @@ impl<'a> Work<'a> {
     }
 
     fn stolen(&mut self, queue: QueueId) -> Option<Pick> {
-        if self.refused.contains(&queue.1) {
+        if self.is_refused(queue) {
             return None;
         }
         let run = self.lines[queue.0].run;

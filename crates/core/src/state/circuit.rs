@@ -59,7 +59,7 @@ pub enum CircuitPhase {
 pub enum Trust {
     /// Everything.
     Full,
-    /// Only tasks that failed on another worker, because too many of its own failures wait to be confirmed.
+    /// Too many of its failures wait to be confirmed. Of their runs, it gets only tasks that failed on another worker.
     HeldBack,
     /// This number of probes.
     Probed(u32),
@@ -172,6 +172,24 @@ impl State {
             Trust::Full if self.doubted(worker) >= FAILURE_THRESHOLD => Trust::HeldBack,
             trust => trust,
         }
+    }
+
+    /// Returns the kind of leases that the worker with this name may get of this run.
+    pub fn trust_in(&self, worker: &str, run: u64) -> Trust {
+        match self.trust(worker) {
+            Trust::HeldBack if !self.holds_back(worker, run) => Trust::Full,
+            trust => trust,
+        }
+    }
+
+    /// Returns true if this run is closed to a worker that is held back. Before format 5, all runs were.
+    pub(crate) fn holds_back(&self, worker: &str, run: u64) -> bool {
+        self.stored.format < 5 || self.doubted_in(worker, run).next().is_some()
+    }
+
+    /// Returns the tasks of a run whose failure on this worker another worker has yet to confirm.
+    pub(crate) fn doubted_in(&self, worker: &str, run: u64) -> impl Iterator<Item = &(u64, u32)> {
+        self.index.suspects.get(worker).into_iter().flat_map(move |tasks| tasks.range((run, 0)..=(run, u32::MAX)))
     }
 
     /// Returns the number of failures on this worker that another worker has yet to confirm.

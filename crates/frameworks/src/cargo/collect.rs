@@ -319,6 +319,7 @@ impl Assembly<'_> {
             together,
             args: args.clone(),
             tests: u32::try_from(tests.len()).unwrap_or(0),
+            twins: Vec::new(),
         });
         listing.tests.extend(tests.into_iter().map(|name| Test { program: number, name, group }));
     }
