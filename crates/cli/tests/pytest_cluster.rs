@@ -80,6 +80,30 @@ class TestShop:
     assert_eq!(looked.len(), 2);
 }
 
+/// The mark keeps both files in one process at first.
+#[test]
+fn failure_is_confirmed_after_an_earlier_file() {
+    let head = "import os, pytest\npytestmark = pytest.mark.xdist_group('shop')\n";
+    let closes = format!("{head}def test_closes(): os.environ['SHOP'] = 'closed'\n");
+    let looks = format!(
+        "{head}def test_is_open():\n    open('$NOTED', 'a').write('looked\\n')\n    assert 'SHOP' not in os.environ\n"
+    );
+    let files = [("test_a.py".into(), closes.as_str()), ("test_b.py".into(), looks.as_str())];
+    let Some(looked) = run(&files, "2 selected = 1 passed + 1 failed") else { return };
+    assert_eq!(looked.len(), 3);
+}
+
+#[test]
+fn failure_that_does_not_recur_after_an_earlier_file_is_flaky() {
+    let head = "import os, pytest\npytestmark = pytest.mark.xdist_group('shop')\n";
+    let first = format!("{head}def test_first(): open('$NOTED', 'a').write('first\\n')\n");
+    let once =
+        format!("{head}def test_once():\n    if not os.path.exists('$NOTED.dir'): assert os.mkdir('$NOTED.dir')\n");
+    let files = [("test_a.py".into(), first.as_str()), ("test_b.py".into(), once.as_str())];
+    let Some(ran) = run(&files, "2 selected = 1 passed + 1 flaky") else { return };
+    assert_eq!(ran.len(), 2);
+}
+
 #[test]
 fn suite_in_one_process_reports_its_end() {
     let conftest = "\

@@ -3,6 +3,8 @@
 use muster_proto::limits::COMPANY_BYTES_MAX;
 use muster_proto::v1::{Attempt, Outcome};
 
+use crate::limits::{EARLIER_FILES_TESTS_MAX, EARLIER_FILES_US};
+use crate::schedule;
 use crate::state::task::outcome_of;
 use crate::state::{Run, Task};
 
@@ -38,4 +40,32 @@ pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {
     names.push(own.to_owned());
     names.extend((index + 1..u32::MAX).map_while(&mut name));
     if names.len() > 1 { names } else { Vec::new() }
+}
+
+/// Returns the earlier files of a suite in which a test has passed on the worker of this task's last attempt, nearest
+/// first. A broken worker passes nothing, so its failures cost no such check.
+pub(crate) fn earlier_files(run: &Run, index: u32, task: &Task) -> Vec<String> {
+    let Some(worker) = task.attempts().last().map(|attempt| &attempt.worker) else { return Vec::new() };
+    let earlier: Vec<&Task> = (0..index).rev().take(EARLIER_FILES_TESTS_MAX).filter_map(|at| run.task(at)).collect();
+    let (mut files, mut took_us, mut bytes) = (Vec::new(), 0u64, 0);
+    for tests in earlier.chunk_by(|one, other| file_of(one) == file_of(other)) {
+        let file = file_of(tests[0]);
+        let attempts = || tests.iter().filter_map(|test| test.attempts().last());
+        let has_passed = |attempt: &Attempt| attempt.worker == *worker && outcome_of(attempt) == Outcome::Passed;
+        if file == file_of(task) || !attempts().any(has_passed) {
+            continue;
+        }
+        bytes += file.len();
+        if took_us >= EARLIER_FILES_US || bytes > COMPANY_BYTES_MAX {
+            break;
+        }
+        let reports = attempts().filter_map(|attempt| attempt.report.as_ref());
+        took_us = reports.fold(took_us, |sum, report| sum.saturating_add(report.wall_us));
+        files.push(file.to_owned());
+    }
+    files
+}
+
+fn file_of(task: &Task) -> &str {
+    schedule::file_of(task.name()).unwrap_or_else(|| task.name())
 }

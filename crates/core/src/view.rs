@@ -141,6 +141,11 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         batched,
         confirms,
         company,
+        earlier_files: if is_doubted && run.is_suite() {
+            company::earlier_files(run, at.index, task)
+        } else {
+            Vec::new()
+        },
         group_goes_on: task.group() > 0 && state.index.has_ready_of_group(at.run, task.group()),
         holds: state.session(held.session).map_or_else(Vec::new, |session| held_by(session, task)),
     })

@@ -325,6 +325,8 @@ impl<'a> Session<'a> {
             group_goes_on: lease.group_goes_on,
             confirms: lease.confirms,
             company: lease.company,
+            earlier_files: lease.earlier_files,
+            has_passed: false,
             expected_us: lease.expected_us,
             slots,
             gpus,

@@ -206,7 +206,7 @@ class Runner:
     def run_test(self, entry):
         test = self.tests.get(entry["item"])
         if entry.get("in_order") and test is not None:
-            self.run_before(entry["item"], test)
+            self.run_before(entry, test)
             self.used = usage()
         self.token = entry["token"]
         self.connection.queue({"type": "start", "token": self.token})
@@ -341,18 +341,19 @@ class Runner:
         if "doubtful" not in result and (failure in self.confirmed or entry.get("in_order")):
             self.journal.keep_confirmed(failure)
 
-    def missing_before(self, name):
+    def missing_before(self, entry):
         """What is listed before the test and did not run here, but for what has ended its process. How that ends is known already."""
         if self.sequence is None:
             return []
         directory = self.context.directory
         over = set(journal.died(directory)) if directory else set()
-        before = [(each, self.tests[each]) for each in self.sequence.missing_before(name) if each not in over]
+        missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()))
+        before = [(each, self.tests[each]) for each in missing if each not in over]
         return [(each, test) for each, test in before if not isinstance(test, Stand)]
 
-    def run_before(self, name, item):
+    def run_before(self, entry, item):
         """Runs that. Where it takes too long, the test runs without the rest of it."""
-        before = self.missing_before(name)
+        before = self.missing_before(entry)
         until = _monotonic() + limits.BEFORE_S
         # No test is in flight, so the keeper has no time limit for this.
         self.watchdog = self.watchdog or Watchdog()
@@ -413,7 +414,7 @@ class Runner:
         """The test that runs next for what was given."""
         test = self.tests.get(entry["item"])
         if entry.get("in_order") and test is not None:
-            before = self.missing_before(entry["item"])
+            before = self.missing_before(entry)
             return before[0][1] if before else test
         return test
 

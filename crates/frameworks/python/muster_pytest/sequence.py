@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING
 from muster_pytest import limits
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     import pytest
 
     from muster_pytest.durations import Durations
@@ -58,10 +60,13 @@ class Sequence:
     def can_repeat_all(self, name: str, estimate: bool = False) -> bool:
         return self.durations is not None and self.durations.is_quick_before(self.positions[name], estimate)
 
-    def missing_before(self, name: str) -> list[str]:
+    def missing_before(self, name: str, other_files: Iterable[str] = ()) -> list[str]:
         """The tests to run between the last one and this one."""
-        begin, end, own = self.highest + 1, self.positions[name], self.files[file_of(name)]
-        missing = set(own[bisect_left(own, begin) : bisect_left(own, end)])
+        begin, end = self.highest + 1, self.positions[name]
+        missing: set[int] = set()
+        for file in (file_of(name), *other_files):
+            positions = self.files.get(file, [])
+            missing.update(positions[bisect_left(positions, begin) : bisect_left(positions, end)])
         if self.durations is not None and self.can_repeat_all(name):
             # The others are not part of this run, or have ended their process.
             missing.update(position for position in range(begin, end) if self.durations.seconds[position])

@@ -74,6 +74,9 @@ pub struct Item {
     /// The test runs after all tests that are listed before it in its file.
     #[serde(default, skip_serializing_if = "is_default")]
     pub in_order: bool,
+    /// With `in_order`: the earlier tests of these files run before it, too.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub earlier_files: Vec<String>,
     /// A failure is final, in whatever order the test ran.
     #[serde(default, skip_serializing_if = "is_default")]
     pub settled: bool,
@@ -117,14 +120,17 @@ pub struct Program {
     /// Number of these tests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tests: u32,
+    /// Names that two of its tests have. Both get one result.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub twins: Vec<String>,
 }
 
 impl Program {
     /// Describes `program` under this name. One entry of a run can stand for programs of many names.
     pub fn of(name: &str, program: &TestProgram) -> Self {
-        let TestProgram { argv, cwd, env, dialect, together, args, tests, .. } = program.clone();
+        let TestProgram { argv, cwd, env, dialect, together, args, tests, twins, .. } = program.clone();
         let env = env.into_iter().map(|variable| (variable.key, variable.value)).collect();
-        Self { name: name.to_owned(), argv, cwd, env, dialect, together, args, tests }
+        Self { name: name.to_owned(), argv, cwd, env, dialect, together, args, tests, twins }
     }
 }
 

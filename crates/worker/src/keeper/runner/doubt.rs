@@ -71,7 +71,8 @@ impl Keeper {
 
     fn are_checked_together(&self, one: &Start, other: &Start) -> bool {
         let both = self.shares_check(one).zip(self.shares_check(other)).filter(|_| run_of(one) == run_of(other));
-        both.is_some_and(|shares| shares == (true, true) || scope_of(one) == scope_of(other))
+        let is_alike = scope_of(one) == scope_of(other) && one.has_passed == other.has_passed;
+        both.is_some_and(|shares| shares == (true, true) || is_alike)
     }
 
     pub(super) fn runners_of(&self, run: u64) -> impl Iterator<Item = &Runner> {

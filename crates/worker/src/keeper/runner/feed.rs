@@ -140,6 +140,11 @@ impl Keeper {
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
         let paths: Vec<(String, String)> =
             batch.iter().map(|start| paths_of(start, &self.options.metrics_dir)).collect();
+        let directories: BTreeSet<&Path> = paths.iter().filter_map(|(output, _)| Path::new(output).parent()).collect();
+        for directory in directories {
+            // If this fails, the runner cannot write either, and reports that with the result.
+            let _ = std::fs::create_dir_all(directory);
+        }
         let items: Vec<Item> = batch
             .iter()
             .zip(paths)
@@ -148,7 +153,8 @@ impl Keeper {
                 let traceparent = self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start));
                 let (token, item, confirms) = (start.token, start.item.clone(), start.confirms);
                 let settled = self.runners.checked.is_settled(start);
-                Item { token, item, output, metrics, in_order, settled, confirms, others, traceparent }
+                let earlier_files = if start.has_passed { start.earlier_files.clone() } else { Vec::new() };
+                Item { token, item, output, metrics, in_order, earlier_files, settled, confirms, others, traceparent }
             })
             .collect();
         let alone = runner.isolated || program.is_some_and(|program| program.alone);
@@ -329,10 +335,6 @@ struct Purpose {
 /// Returns the paths of a test's output and of its metrics.
 fn paths_of(start: &Start, metrics_dir: &Path) -> (String, String) {
     let output = text_of(&start.output_path);
-    if let Some(directory) = Path::new(&output).parent() {
-        // If this fails, the runner cannot write either, and reports that with the result.
-        let _ = std::fs::create_dir_all(directory);
-    }
     let metrics = metrics_dir.join(start.token.to_string());
     (output, text_of(metrics.as_os_str().as_bytes()))
 }

@@ -226,11 +226,14 @@ impl Keeper {
         let blamed = self.runners.suspects.judge(task, program_of(&current.start), result);
         let result = blamed.as_ref().unwrap_or(result);
         let is_green = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
-        let needs_check = current.start.confirms && is_green && !was_checked;
+        let may_widen =
+            !current.start.has_passed && !current.start.earlier_files.is_empty() && !self.is_whole(task.run);
+        let needs_check = current.start.confirms && is_green && (!was_checked || may_widen);
         // A suspect stays on this worker, because only this keeper knows the other suspects.
         if !current.revoked && (needs_check || !result.crash.is_empty()) {
             let mut start = Start { isolate: true, ..current.start };
             if needs_check {
+                start.has_passed = true;
                 self.check_in_order(&mut start);
             }
             return self.queue.push_back(start);
