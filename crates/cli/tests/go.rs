@@ -182,6 +182,14 @@ fn crash_that_needs_company_fails() {
 }
 
 #[test]
+fn tests_of_the_same_name_are_one_task() {
+    let Some(module) = Module::new("twins") else { return };
+    module.check(&[]);
+    module.check(&["--isolate", "process"]);
+    module.check(&["--", "-count=2"]);
+}
+
+#[test]
 fn hanging_test_stops_and_others_pass() {
     let Some(module) = Module::new("hangs") else { return };
     module.check(&[]);

@@ -28,10 +28,11 @@ pub fn stand_in(dir: &str, alone: bool) -> TestProgram {
 /// # Errors
 /// When the file cannot be written.
 pub fn describe(dir: &Path, program: &TestProgram) -> io::Result<()> {
-    let TestProgram { name, argv, cwd, env, dialect, tests, .. } = program;
+    let TestProgram { name, argv, cwd, env, dialect, tests, twins, .. } = program;
     let env: Vec<(&str, &str)> = env.iter().map(|variable| (&*variable.key, &*variable.value)).collect();
     let text =
-        json!({"name": name, "argv": argv, "cwd": cwd, "env": env, "dialect": dialect, "tests": tests}).to_string();
+        json!({"name": name, "argv": argv, "cwd": cwd, "env": env, "dialect": dialect, "tests": tests, "twins": twins})
+            .to_string();
     let path = path(dir, name);
     // A runner may be reading an earlier description at this moment.
     let new = path.with_extension("new");
@@ -50,8 +51,8 @@ pub fn all(dir: &Path) -> io::Result<Vec<TestProgram>> {
         if path.extension().is_some_and(|extension| extension == "json") {
             let told: Program = serde_json::from_slice(&std::fs::read(&path)?).map_err(io::Error::other)?;
             let env = told.env.into_iter().map(|(key, value)| KeyValue { key, value }).collect();
-            let Program { name, argv, cwd, dialect, tests, .. } = told;
-            programs.push(TestProgram { name, argv, cwd, env, dialect, tests, ..TestProgram::default() });
+            let Program { name, argv, cwd, dialect, tests, twins, .. } = told;
+            programs.push(TestProgram { name, argv, cwd, env, dialect, tests, twins, ..TestProgram::default() });
         }
     }
     programs.sort_by(|one, other| one.name.cmp(&other.name));

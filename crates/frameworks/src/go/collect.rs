@@ -1,6 +1,7 @@
 //! Creates the list of a module's tests: `go test` builds the test programs, and muster lists their tests.
 
 use crate::go::request::{GoError, Request};
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -133,7 +134,10 @@ impl<'a> Packages<'a> {
             }
             Ok(tests) if tests.is_empty() => return Ok(()),
             Ok(tests) => {
-                let program = self.program(&name, start, run, tests.len());
+                // A package and its external tests may use the same name. Go selects and reports them as one.
+                let mut seen = BTreeSet::new();
+                let (tests, twins): (Vec<_>, _) = tests.into_iter().partition(|test| seen.insert(test.clone()));
+                let program = TestProgram { twins, ..self.program(&name, start, run, tests.len()) };
                 let group = if program.together { whole_group(&program.name) } else { 0 };
                 describe(self.request.dir, &program)?;
                 listing.programs.push(program);

@@ -29,6 +29,8 @@ pub(super) struct Tests {
 #[derive(Default)]
 struct Test {
     paused: bool,
+    /// True if another test of the same name has begun and not ended.
+    has_twin: bool,
     /// Outcome of the test, once its line `--- FAIL` or similar was read. The lines after it describe the failure.
     reported: Option<CaseOutcome>,
     subtest_failed: bool,
@@ -63,8 +65,14 @@ impl Tests {
     /// Records that a test began.
     pub(super) fn begin(&mut self, id: &str) {
         if self.open.len() < GO_TESTS_MAX {
-            self.open.insert(id.to_owned(), Test::default());
+            let has_twin = self.open.get(id).is_some_and(|test| test.paused);
+            self.open.insert(id.to_owned(), Test { has_twin, ..Test::default() });
         }
+    }
+
+    /// Returns true if two tests of this name have begun and not ended.
+    pub(super) fn has_twin(&self, id: &str) -> bool {
+        self.open.get(id).is_some_and(|test| test.has_twin)
     }
 
     /// Records that a test is paused or continues.
@@ -121,6 +129,10 @@ impl Tests {
     /// Ends a test and returns its result.
     pub(super) fn end(&mut self, id: String, outcome: CaseOutcome, wall_us: Option<u64>) -> CaseEnd {
         let test = self.open.remove(&id).unwrap_or_default();
+        if test.has_twin {
+            let logged = test.logged.clone().filter(|_| outcome == CaseOutcome::Passed);
+            self.open.insert(id.clone(), Test { paused: true, logged, ..Test::default() });
+        }
         self.death.take_if(|(by, _)| by.as_ref() == Some(&id));
         if outcome == CaseOutcome::Failed
             && let Some(parent) = self.parent(&id)

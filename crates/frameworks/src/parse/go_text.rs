@@ -112,7 +112,7 @@ impl GoText {
         if self.over && frame == Frame::Final {
             return self.plain(line, events);
         }
-        let id = self.reported().filter(|id| goes_on(id, &frame)).map(str::to_owned);
+        let id = self.reported().filter(|id| !self.tests.has_twin(id) && goes_on(id, &frame)).map(str::to_owned);
         self.told_behind(id.as_deref(), events);
         if let Some(id) = id {
             // The test continues, so it printed the report itself.

@@ -1,5 +1,6 @@
 //! Reads a program's own arguments for running its tests: those that `go test` gives it.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,6 +11,8 @@ use muster_frameworks::runner_protocol::Program;
 pub(super) struct TestFlags {
     /// Number of times that each test runs in a process: `-count`, for each value of `-cpu`.
     pub(super) rounds: usize,
+    /// Names that two tests have.
+    twins: BTreeSet<String>,
     /// True if no more tests may begin after a failure.
     pub(super) fail_fast: bool,
     /// Time limit for all tests of a process; `None` = without limit.
@@ -24,7 +27,7 @@ pub(super) struct TestFlags {
 
 impl TestFlags {
     pub(super) fn of(program: &Program) -> Self {
-        let mut asked = Self::default();
+        let mut asked = Self { twins: program.twins.iter().cloned().collect(), ..Self::default() };
         let (mut count, mut cpus, mut verbose) = (1, 1, 0);
         // Everything after the first word that is not a flag belongs to the tests.
         for flag in program.argv.iter().skip(1).map_while(|word| word.strip_prefix('-')) {
@@ -47,9 +50,10 @@ impl TestFlags {
         asked
     }
 
-    /// Returns the number of times that this test runs. Examples run once.
+    /// Returns the number of times that a test of this name runs. Examples run once.
     pub(super) fn rounds_of(&self, name: &str) -> usize {
-        if name.starts_with("Example") { 1 } else { self.rounds }
+        let rounds = if name.starts_with("Example") { 1 } else { self.rounds };
+        rounds.saturating_mul(1 + usize::from(self.twins.contains(name)))
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) struct Test {
     /// Number of finished rounds, and below it their total time as Go reports it.
     rounds: usize,
     rounds_us: u64,
+    /// True if a round has passed. A skipped one does not undo that.
+    has_passed: bool,
     pub(super) held: Held,
     /// Names of failed subtests without failed subtests of their own.
     failed: Vec<String>,
@@ -59,6 +61,7 @@ impl Test {
             ran: Duration::ZERO,
             rounds: 0,
             rounds_us: 0,
+            has_passed: false,
             held: Held::default(),
             failed: Vec::new(),
             failed_more: 0,
@@ -94,7 +97,7 @@ impl Test {
     pub(super) fn again(&mut self) {
         std::mem::take(&mut self.held).discard(&self.item);
         (self.stage, self.ran) = (Stage::Waiting, Duration::ZERO);
-        (self.rounds, self.rounds_us) = (0, 0);
+        (self.rounds, self.rounds_us, self.has_passed) = (0, 0, false);
         (self.first, self.failed_more) = (None, 0);
         self.failed.clear();
     }
@@ -106,6 +109,10 @@ impl Test {
         if end.wall_us.is_some() {
             end.wall_us = Some(self.rounds_us);
         }
+        if self.has_passed && end.outcome == CaseOutcome::Skipped {
+            end.outcome = CaseOutcome::Passed;
+        }
+        self.has_passed = end.outcome == CaseOutcome::Passed;
         let goes_on = self.rounds < rounds && end.outcome != CaseOutcome::Failed;
         if goes_on {
             self.goes(Stage::Waiting);
