@@ -95,5 +95,5 @@ def leave(code, files, own):
     atexit._run_exitfuncs()
     capture.flush()
     if files.has_files(own):
-        Heap().flush_files()
+        Heap.now().flush_files()
     _exit(code)

@@ -1,6 +1,5 @@
 """Whether this process may be forked, and forking it."""
 
-import gc
 import os
 import random
 import select
@@ -119,10 +118,10 @@ def fork():
         return os.fork()
 
 
-def settle_memory():
-    """What was loaded and is still there is old: no runner's collector looks at it soon, which would copy its pages."""
-    gc.collect()
-    Heap().flush_files()
+def flush_files(config, opened) -> None:
+    """Each forked process would write buffered data again."""
+    if opened.has_files((os.devnull,), capture.descriptors(config)):
+        Heap.now().flush_files()
 
 
 def fork_away(seeded):

@@ -1,7 +1,7 @@
-"""Saves repeated garbage collections at the end of pytest.
+"""Saves garbage collections while the suite is loaded, and at the end of pytest.
 
-pytest collects several times there, to find errors in finalizers. Each full collection walks the whole suite, and would do so
-in every runner and once more in the template.
+pytest collects several times at its end, to find errors in finalizers. Each full collection walks the whole suite, and would
+do so in every runner and once more in the template.
 """
 
 from __future__ import annotations
@@ -11,7 +11,40 @@ import sys
 import warnings
 from typing import Any
 
+from muster_pytest import limits
+
 ALL, YOUNG = 2, 1
+
+
+class Loading:
+    """Collects rarely while the suite is loaded, which makes many objects and little garbage. The suite sees the usual thresholds."""
+
+    def __init__(self) -> None:
+        self.get, self.set = gc.get_threshold, gc.set_threshold
+        self.usual: tuple[int, ...] | None = None
+
+    def start(self) -> None:
+        usual = self.get()
+        if 0 < usual[0] < limits.LOADING_OBJECTS:
+            self.usual = usual
+            self.set(limits.LOADING_OBJECTS)
+            vars(gc).update(get_threshold=self.get_threshold, set_threshold=self.set_threshold)
+
+    def get_threshold(self) -> tuple[int, ...]:
+        return self.usual or self.get()
+
+    def set_threshold(self, *thresholds: int) -> None:
+        self.stop()
+        self.set(*thresholds)
+
+    def stop(self, generation: int | None = None) -> None:
+        """Collects this generation first, so that no test is blamed for an error in a finalizer of the loading's garbage."""
+        if generation == ALL or (generation is not None and self.usual is not None and gc.isenabled()):
+            gc.collect(generation)
+        if self.usual is not None:
+            self.set(*self.usual)
+            self.usual = None
+            vars(gc).update(get_threshold=self.get, set_threshold=self.set)
 
 
 def collect_until_clean(iterations: int = 5) -> None:
@@ -21,17 +54,21 @@ def collect_until_clean(iterations: int = 5) -> None:
 
 
 def spare_collections(ran_tests: bool, exact: bool) -> None:
-    """Call after the last test. A runner keeps one full collection, unless it is `exact` or what they find can fail the run."""
+    """Call after the last test. Unless the process is `exact`, only the first call of pytest looks at old objects."""
     module: Any = sys.modules.get("_pytest.unraisableexception")
     if not hasattr(module, "gc_collect_harder") or sys.implementation.name != "cpython":
         return
-    if exact or (ran_tests and any(action == "error" for action, *_ in warnings.filters)):
+    if exact:
         module.gc_collect_harder = collect_until_clean
         return
+    can_fail = any(action == "error" for action, *_ in warnings.filters)
     # The template had a full collection before it was forked.
-    generations = iter([ALL] if ran_tests else [])
+    is_first = iter([ran_tests])
 
-    def collect(*_: object) -> None:
-        gc.collect(next(generations, YOUNG))
+    def collect(iterations: int = 5) -> None:
+        if next(is_first, False):
+            collect_until_clean(iterations if can_fail else 1)
+        else:
+            gc.collect(YOUNG)
 
     module.gc_collect_harder = collect

@@ -13,11 +13,16 @@ BUFFERED = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)
 
 
 class Heap:
-    """The objects that the garbage collector knows now."""
+    """Objects that the garbage collector knows."""
 
-    def __init__(self) -> None:
-        self.objects = gc.get_objects()
-        self.types = list(map(type, self.objects))
+    def __init__(self, objects: list[Any]) -> None:
+        self.objects = objects
+        self.types = list(map(type, objects))
+
+    @classmethod
+    def now(cls) -> Heap:
+        # A heap among its own objects would be a cycle. Each forked process would free it, and so copy every page.
+        return cls(gc.get_objects())
 
     def instances(self, kind: type) -> list[Any]:
         # This loop runs in C, and touches only the types.

@@ -47,6 +47,8 @@ THREADS_END_MS = 500
 LEFT_END_S = 1.0
 # How many of them are named.
 LEFT_TOLD_MAX = 10
+# New objects after which the garbage collector runs while the suite is loaded.
+LOADING_OBJECTS = 100_000
 # The connection lives at or above this descriptor, where the limit of the process allows it.
 DESCRIPTOR_MIN = 500
 # Most tests that are given at once.

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from muster_pytest import anew, child, gathering
+from muster_pytest.garbage import YOUNG, Loading
 
 if TYPE_CHECKING:
     from pluggy import HookImpl
@@ -34,7 +35,8 @@ def wrapping(config: pytest.Config) -> str:
 class Loops:
     """Calls the others. Most only prepare something. If one runs the tests itself, its reports are their results."""
 
-    def __init__(self) -> None:
+    def __init__(self, loading: Loading) -> None:
+        self.loading = loading
         self.reports: Reports = defaultdict(list)
 
     def run(self, session: pytest.Session, muster: object) -> str:
@@ -49,6 +51,7 @@ class Loops:
         return ""
 
     def call(self, hook: HookImpl, session: pytest.Session) -> bool:
+        self.loading.stop(YOUNG)
         session.config.pluginmanager.register(self)
         try:
             return child.call(hook, session=session) is not None

@@ -10,7 +10,7 @@ import os
 import socket
 import stat
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 SQLITE = b"SQLite format 3\0"
 # As the kernel writes it: of TCP the state, of a local socket a flag.
@@ -33,11 +33,12 @@ class Opened:
         """Whether nothing new is open. False where that cannot be seen."""
         return bool(self.before) and self.before.issuperset(filter(None, map(identity, descriptors())))
 
-    def has_files(self, own: tuple[str, ...]) -> bool:
+    def has_files(self, own: tuple[str, ...], of_pytest: Iterable[int] = ()) -> bool:
         """Whether the suite may have a file open. Paths that begin like one of `own` are muster's."""
+        harmless = self.before.union(map(identity, of_pytest))
         for descriptor in descriptors():
             known = identity(descriptor)
-            if known is None or known in self.before or os.readlink(f"/proc/self/fd/{descriptor}").startswith(own):
+            if known is None or known in harmless or os.readlink(f"/proc/self/fd/{descriptor}").startswith(own):
                 continue
             return True
         return not self.before

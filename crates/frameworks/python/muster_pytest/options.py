@@ -138,7 +138,6 @@ class Recorder:
     def __init__(self, wishes: Wishes) -> None:
         # Fixtures warn about the family, as with pytest only if it writes a file.
         self.family = wishes.junit.get("family", "xunit2") if wishes.junitxml else "xunit1"
-        self.times_call = wishes.junit.get("duration_report") == "call"
         self.item: pytest.Item | None = None
 
     @classmethod
@@ -148,6 +147,8 @@ class Recorder:
         if stash is not None and key is not None:
             stash[key] = cls(wishes)
             config.pluginmanager.register(stash[key], "muster_junit")
+            if wishes.junit.get("duration_report") == "call":
+                config.pluginmanager.register(CallTimes(), "muster_call_times")
 
     def record(self, name: str, value: object) -> None:
         if self.item is not None:
@@ -168,8 +169,12 @@ class Recorder:
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         self.item = item
 
+
+class CallTimes:
+    """Records how long each test took without its fixtures."""
+
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Iterator[None]:
         yield
-        if self.times_call and call.when == "call":
+        if call.when == "call":
             item.user_properties.append((CALL_SECONDS, f"{call.stop - call.start:.6f}"))

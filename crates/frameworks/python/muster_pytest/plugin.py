@@ -24,7 +24,9 @@ class Plugin:
         self.watch = environment.Watch()
         self.began = forking.monotonic()
         self.seeded = forking.Seeded()
-        self.loops = loops.Loops()
+        self.loading = garbage.Loading()
+        self.loading.start()
+        self.loops = loops.Loops(self.loading)
         self.connection = None
         self.listing = None
         self.held = None
@@ -150,6 +152,8 @@ class Plugin:
             self.whole, why = True, ""
         if role != "runner":
             self.tell(session, failed, why)
+        # After a full collection, no forked runner's collector looks at the suite soon, which would copy its pages.
+        self.loading.stop(garbage.ALL if role == "template" and not (failed or why or self.whole) else garbage.YOUNG)
         if failed:
             # As pytest does, with its own words on its own output.
             return None
@@ -197,7 +201,7 @@ class Plugin:
             handover.leave(session.config, self.context, [*self.listing.tests])
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
         self.template.finished = self.loops.reports if looped else None
-        return self.template.serve(why, self.whole)
+        return self.template.serve(why, self.whole, self.watch.opened)
 
     def become_runner(self, session):
         config, context = session.config, self.context

@@ -16,7 +16,7 @@ def skip_freeing() -> None:
     """Keeps Python from collecting objects if that would only free memory. No file of the suite may be open."""
     if sys.implementation.name != "cpython":
         return
-    heap = Heap()
+    heap = Heap.now()
     if not has_finalizers(heap):
         # The suite may have opened standard output once more.
         heap.flush_files()

@@ -28,14 +28,14 @@ class Template:
         # A test has called `pytest.exit()` with the code 0.
         self.exited_well = False
 
-    def serve(self, why, whole):
+    def serve(self, why, whole, opened):
         """Until `finish`; None then. In a forked process, and in one that is to run the `whole` suite: its runner."""
         if whole:
             self.connection.send({"type": "ready", "fork": False, "whole": True, "why": ""})
         elif why:
             self.connection.send({"type": "ready", "fork": False, "why": why})
         else:
-            forking.settle_memory()
+            forking.flush_files(self.session.config, opened)
             self.connection.send({"type": "ready", "fork": True, "why": ""})
         while True:
             message = self.connection.receive()

@@ -132,6 +132,8 @@ class Connection:
         message = self.pop()
         if message is not None:
             return message
+        if timeout_ms == 0 and not self.poll.poll(0):
+            return None
         self.ensure()
         while True:
             if timeout_ms is not None and not self.poll.poll(timeout_ms):

@@ -56,6 +56,36 @@ def test_objects_made_while_loading_can_be_found(suite, keeper):
     assert outcomes(keeper) == {"passed"}
 
 
+@pytest.mark.parametrize("loading", ["pass", "gc.set_threshold(1234)", "gc.set_threshold(*gc.get_threshold())"])
+@pytest.mark.parametrize("env", [{}, {"MUSTER_SLOTS": "1", "MUSTER_ONLY_WORKER": "1"}])
+def test_the_suite_sees_its_own_thresholds_of_the_collector(suite, keeper, loading, env):
+    suite(
+        test_a=f"""
+        import gc
+        from gc import get_threshold
+        {loading}
+        loaded = gc.get_threshold()
+        def test_0():
+            assert loaded == gc.get_threshold() == get_threshold() and loaded[0] < 5000
+            assert type(gc.get_threshold) is type(gc.collect)
+        """
+    )
+    assert keeper.run_all(env=env).results["test_a.py::test_0"]["outcome"] == "passed"
+
+
+def test_a_runner_inherits_no_list_of_all_objects(suite, keeper):
+    suite(
+        test_a="""
+        import gc
+        kept = open("log", "w")
+        gc.disable()
+        def test_0(): assert not any(type(each).__name__ == "Heap" for each in gc.get_objects())
+        """
+    )
+    keeper.share(slots=1)
+    assert outcomes(keeper) == {"passed"}
+
+
 def test_a_server_with_a_pipe_keeps_one_process(suite, keeper):
     suite(
         conftest="""
