@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs real suites with their own tools and with muster, and says test by test where muster's answer is another one.
 
-    tools/bench/parity.py [--muster PATH] [--tool pytest|cargo|go] [--json FILE] [--work DIR] [SUITE ...]
+    tools/bench/parity.py [--muster PATH] [--tool pytest|cargo|go] [--cluster] [--json FILE] [--work DIR] [SUITE ...]
 
 The suites stand in suites.toml: Python packages from PyPI, crates, and Go modules out of Debian's packages. Each runs twice
 with its own tool and twice with muster, the second time with history, always in a fresh copy of its source. Compared are the
@@ -55,12 +55,11 @@ class Answer:
         return f"| {self.suite} | {self.version} | {self.tests:,} | {said} |"
 
 
-def run(ready: suites.Prepared, muster: str | None, log: Path, limit_s: float = LIMIT_S) -> Run:
-    """Runs the suite once, with muster if it is given."""
+def run(ready: suites.Prepared, muster: list[str] | None, log: Path, limit_s: float = LIMIT_S) -> Run:
+    """Runs the suite once, with this command of muster if it is given."""
     ready.renew()
     ready.report.unlink(missing_ok=True)
-    argv = ready.with_muster(muster) if muster else ready.plain()
-    ended = measured.run(argv, ready.at, ready.env, log, limit_s)
+    ended = measured.run(muster or ready.plain(), ready.at, ready.env, log, limit_s)
     return Run(ended, ready.results(log, by_muster=muster is not None), ready.files())
 
 
@@ -94,7 +93,7 @@ def some(names: list[str]) -> str:
     return f"{len(names)} ({', '.join(names[:NAMED_MAX])}{', ...' if len(names) > NAMED_MAX else ''})"
 
 
-def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float) -> Answer:
+def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float, on_cluster: bool) -> Answer:
     """Runs a suite with both tools, and compares."""
     row = Answer(suite.name, suite.tool, suite.version)
     try:
@@ -110,7 +109,8 @@ def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float) -> Answ
     if not plain[0].results or None in (plain[0].ended.code, plain[1].ended.code):
         row.unfit = f"{TOOLS[suite.tool]} does not end with results, see {logs[0]}"
         return row
-    ours = run(ready, muster, logs[2], limit_s), run(ready, muster, logs[3], limit_s)
+    argv = ready.on_cluster(muster) if on_cluster else ready.with_muster(muster)
+    ours = run(ready, argv, logs[2], limit_s), run(ready, argv, logs[3], limit_s)
     first, again = (compare(plain, one) for one in ours)
     both = [what for what in first if what in again]
     row.differs = both + [f"{what} (first run)" for what in first if what not in both]
@@ -121,6 +121,7 @@ def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float) -> Answ
 def main() -> None:
     options = common.parser(__doc__ or "", "suites")
     options.add_argument("--tool", choices=TOOLS, action="append", help="only suites of this tool")
+    options.add_argument("--cluster", action="store_true", help="muster runs on two workers on loopback")
     options.add_argument("--json", type=Path, metavar="FILE", help="write the rows there, too")
     options.add_argument("--limit", type=float, default=LIMIT_S, metavar="S", help="the most seconds of one run [%(default)s]")
     every = suites.table(*TOOLS)
@@ -129,7 +130,7 @@ def main() -> None:
     print("| suite | version | tests | muster's answers |\n|---|---|---|---|")
     rows = []
     for suite in chosen:
-        rows.append(answer(suite, args.work, args.muster, args.limit))
+        rows.append(answer(suite, args.work, args.muster, args.limit, args.cluster))
         print(rows[-1].row(), flush=True)
         if args.json:
             args.json.write_text(json.dumps([dataclasses.asdict(row) for row in rows], indent=1) + "\n")

@@ -21,6 +21,7 @@ import results
 
 PYTEST, XDIST = "pytest==9.2.0", "pytest-xdist==3.8.0"
 TABLE = Path(__file__).with_name("suites.toml")
+ON_CLUSTER = Path(__file__).resolve().with_name("on_cluster.sh")
 # Written by the tools themselves beside the tests, or only there to save time.
 CACHES = {"__pycache__", ".pytest_cache", ".muster", ".hypothesis"}
 SLOTS = 2
@@ -150,6 +151,12 @@ class Prepared:
         python = ["--python", str(self.python)] if self.suite.tool == "pytest" else []
         options = ["--framework", self.suite.tool, *python, "--slots", str(slots), "--junit", str(self.report)]
         return [muster, "run", *options, *self.suite.paths, "--", *self.suite.args]
+
+    def on_cluster(self, muster: str) -> list[str]:
+        """The same tests with muster, on one worker for each slot. They run in `at`, so that their files can be compared."""
+        _, command, *words = self.with_muster(muster)
+        del words[words.index("--slots") : words.index("--slots") + 2]
+        return [str(ON_CLUSTER), str(self.state / "cluster"), str(SLOTS), muster, command, "--workspace", "none", *words]
 
     def results(self, log: Path, by_muster: bool) -> results.Results:
         """The results of the last run, from its report or from what it printed."""
