@@ -105,6 +105,22 @@ fn failure_that_does_not_recur_after_an_earlier_file_is_flaky() {
 }
 
 #[test]
+fn process_that_only_lists_runs_no_other_loop() {
+    let conftest = "\
+import pytest
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtestloop(session):
+    session.config.option.collectonly = True
+    yield
+    for item in session.items: item.ihook.pytest_runtest_protocol(item=item, nextitem=None)
+def pytest_runtest_call(item): open('$NOTED', 'a').write(item.name + '\\n')
+";
+    let files = [("conftest.py".into(), conftest), ("test_a.py".into(), "def test_a(): pass\ndef test_b(): pass\n")];
+    let Some(ran) = run(&files, "2 selected = 2 passed") else { return };
+    assert_eq!(ran, ["test_a", "test_b"]);
+}
+
+#[test]
 fn suite_in_one_process_reports_its_end() {
     let conftest = "\
 seen = []

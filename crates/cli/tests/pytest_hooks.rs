@@ -40,6 +40,23 @@ def pytest_runtest_call(item): note(item.name)
 }
 
 #[test]
+fn loop_that_goes_around_musters_decides_the_results() {
+    let run_all = "for item in mine: item.ihook.pytest_runtest_protocol(item=item, nextitem=None)";
+    for (kind, begin) in [
+        ("hookwrapper", "mine, session.config.option.collectonly = session.items, True; yield"),
+        ("hookwrapper", "mine, session.items = session.items[5:], session.items[:5]; yield"),
+        ("tryfirst", "mine = session.items"),
+    ] {
+        let conftest = format!(
+            "@pytest.hookimpl({kind}=True)\ndef pytest_runtestloop(session):\n    {begin}\n    {run_all}\n    return True\n\
+             def pytest_runtest_call(item): note(item.name)\n"
+        );
+        let Some((_, noted)) = run(&conftest, "19 passed + 1 failed") else { return };
+        assert_eq!(noted.len(), 20, "{conftest}");
+    }
+}
+
+#[test]
 fn wrapper_of_the_loop_ends_once() {
     let conftest = "\
 @pytest.hookimpl(hookwrapper=True)

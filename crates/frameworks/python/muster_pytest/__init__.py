@@ -22,6 +22,7 @@ run: tests may have changed either.
     forking.py      whether forking is safe, and forking
     opened.py       what the suite has opened while it was loaded
     heap.py         finds its objects, such as files with buffered data
+    owners.py       plugins that have started a process or made a file
     garbage.py      saves garbage collections
     handover.py     what runners that load the suite themselves are told
 

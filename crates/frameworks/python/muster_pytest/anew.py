@@ -1,8 +1,8 @@
 """Plugins that are one thing in a controller and another in a worker, in a process that was forked from the controller.
 
-Such a plugin asks for `config.workerinput` while it is configured. Which one does is noted in the template, with what it
-registers; in the runner that is taken back, and the plugin is configured again, as that of a worker. In the template itself
-those that ask whether tests are distributed are told so, once they are.
+Such a plugin asks for `config.workerinput`, or makes a temporary directory, while it is configured. It is noted in the template,
+with what it registers; in the runner that is taken back, and the plugin is configured again, as that of a worker. In the template
+itself those that ask whether tests are distributed are told so, once they are.
 """
 
 from __future__ import annotations
@@ -45,6 +45,8 @@ class Noted:
         self.registered: dict[CodeType, list[object]] = {}
         # Hooks that asked whether the session distributes its tests.
         self.leading: dict[CodeType, None] = {}
+        # What a runner took back. Its finalizers would clean up what the template still needs.
+        self.replaced: list[object] = []
 
     def question_to_controller(self, frame: FrameType | None) -> None:
         code = hook_above(frame)
@@ -100,6 +102,7 @@ def configure_one(session: pytest.Session, code: CodeType) -> str:
     if hook is None:
         return ""
     taken = take_back(session.config, code)
+    noted.replaced += [taken, dict(vars(session.config))]
     before = set(map(id, session.config.pluginmanager.get_plugins()))
     try:
         hook.function(*[{"config": session.config, "session": session}[name] for name in hook.argnames])

@@ -205,20 +205,23 @@ AWARE = frozenset(("workerinput", "workeroutput", "PYTEST_XDIST_WORKER", "is_xdi
 
 
 def drop_ends_of_the_suite(config):
-    """What the suite's own conftests began in the template ends in the template, unless they know of workers.
+    """What the suite's own conftests, or plugins with a process, began in the template ends in the template, unless they know of workers.
 
     A runner that stopped a server, say, would stop it for all the others.
     """
+    owners = config.pluginmanager.get_plugin("muster").watch.owners
     for name in ("pytest_sessionfinish", "pytest_unconfigure"):
-        caller = getattr(config.hook, name)
-        unaware = [each.plugin for each in caller.get_hookimpls() if not aware(each.function)]
+        hooks = getattr(config.hook, name).get_hookimpls()
+        unaware = [each.plugin for each in hooks if not aware(each.function, owners.ends_in_template(each))]
         if unaware:
             setattr(config.hook, name, config.pluginmanager.subset_hook_caller(name, unaware))
 
 
-def aware(function):
+def aware(function, has_process):
     code = getattr(function, "__code__", None)
-    if code is None or environment.installed(code.co_filename) or (function.__module__ or "").startswith("muster_pytest"):
+    if code is None or (function.__module__ or "").startswith("muster_pytest"):
+        return True
+    if environment.installed(code.co_filename) and not has_process:
         return True
     return bool(AWARE.intersection(code.co_names) or AWARE.intersection(filter_strings(code.co_consts)))
 

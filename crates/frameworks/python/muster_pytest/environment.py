@@ -7,9 +7,12 @@ import sys
 import tempfile
 import uuid
 
-from muster_pytest import anew, opened
+import _pytest
 
-_mkdtemp, _getpid = tempfile.mkdtemp, os.getpid
+from muster_pytest import anew, opened
+from muster_pytest.owners import Owners
+
+_getpid = os.getpid
 # None of these is for tests.
 PRIVATE = (
     "MUSTER_RUNNER_SOCKET",
@@ -28,8 +31,8 @@ PRIVATE = (
 HASH_SEED = "1597334677"
 # By these a suite makes names, as of a database, that are one process's own.
 OWN_NAMES = ((os, "getpid"), (tempfile, "mkdtemp"), (uuid, "uuid4"))
-# Python's own files, and muster's.
-FOREIGN = tuple(os.path.dirname(file) + os.sep for file in (os.__file__, os.path.abspath(__file__)))
+# Python's own files, pytest's, and muster's.
+FOREIGN = tuple(os.path.dirname(os.path.abspath(file)) + os.sep for file in (os.__file__, _pytest.__file__, __file__))
 # A suite that looks at these while it is loaded is not the same in all runners.
 OF_A_WORKER = frozenset(("PYTEST_XDIST_WORKER", "PYTEST_XDIST_WORKER_COUNT", "MUSTER_SLOT"))
 
@@ -119,11 +122,14 @@ class Watch:
         # What is to be called when Python exits.
         self.exits = []
         self.register = atexit.register
-        self.originals = [(module, name, getattr(module, name)) for module, name in OWN_NAMES]
+        self.owners = Owners(installed)
+        self.originals = []
 
     def start(self):
+        self.owners.start()
+        self.originals = [(module, name, getattr(module, name)) for module, name in OWN_NAMES]
         for module, name, original in self.originals:
-            setattr(module, name, self.spy_on(original))
+            setattr(module, name, self.spy_on(original, name))
         encode = self.encode
 
         def register(function, /, *arguments, **options):
@@ -139,15 +145,15 @@ class Watch:
 
         os.environ.encodekey = spy
 
-    def spy_on(self, original):
+    def spy_on(self, original, name):
         @functools.wraps(original)
         def spy(*arguments, **options):
             reader = reader_of(sys._getframe(1))
-            names = reader is not None and gives_name(original.__name__, os.path.basename(reader.f_code.co_filename))
+            names = reader is not None and gives_name(name, os.path.basename(reader.f_code.co_filename))
             made = original(*arguments, **options)
             if names and not installed(reader.f_code.co_filename):
-                said = self.words(f"{original.__name__}()", reader)
-                if original is _mkdtemp:
+                said = self.words(f"{name}()", reader)
+                if name == "mkdtemp":
                     self.folders.append((made, said))
                 else:
                     self.readers.append(said)
@@ -179,10 +185,11 @@ class Watch:
         add = config.add_cleanup
 
         def add_cleanup(func) -> None:
-            if installed(sys._getframe(1).f_code.co_filename):
-                return add(func)
+            owner, caller = _getpid(), sys._getframe(1)
+            if installed(caller.f_code.co_filename):
+                hook = anew.hook_above(caller)
+                return add(func if hook is None else lambda: (_getpid() == owner or hook not in self.owners.hooks) and func())
             self.exits.append(func)
-            owner = _getpid()
             return add(lambda: _getpid() == owner and func())
 
         config.add_cleanup = add_cleanup
@@ -212,6 +219,7 @@ class Watch:
         atexit.register = self.register
         for module, name, original in self.originals:
             setattr(module, name, original)
+        self.owners.stop()
         if self.config_class is not None:
             del self.config_class.__getattr__
             self.config_class = None

@@ -44,7 +44,10 @@ class Loading:
         if self.usual is not None:
             self.set(*self.usual)
             self.usual = None
-            vars(gc).update(get_threshold=self.get, set_threshold=self.set)
+            for name, original in (("get_threshold", self.get), ("set_threshold", self.set)):
+                # The suite may have replaced it for good.
+                if getattr(gc, name) == getattr(self, name):
+                    setattr(gc, name, original)
 
 
 def collect_until_clean(iterations: int = 5) -> None:
@@ -54,21 +57,17 @@ def collect_until_clean(iterations: int = 5) -> None:
 
 
 def spare_collections(ran_tests: bool, exact: bool) -> None:
-    """Call after the last test. Unless the process is `exact`, only the first call of pytest looks at old objects."""
+    """Call after the last test. A runner keeps one full collection, unless it is `exact` or what they find can fail the run."""
     module: Any = sys.modules.get("_pytest.unraisableexception")
     if not hasattr(module, "gc_collect_harder") or sys.implementation.name != "cpython":
         return
-    if exact:
+    if exact or (ran_tests and any(action == "error" for action, *_ in warnings.filters)):
         module.gc_collect_harder = collect_until_clean
         return
-    can_fail = any(action == "error" for action, *_ in warnings.filters)
     # The template had a full collection before it was forked.
-    is_first = iter([ran_tests])
+    generations = iter([ALL] if ran_tests else [])
 
-    def collect(iterations: int = 5) -> None:
-        if next(is_first, False):
-            collect_until_clean(iterations if can_fail else 1)
-        else:
-            gc.collect(YOUNG)
+    def collect(*_: object) -> None:
+        gc.collect(next(generations, YOUNG))
 
     module.gc_collect_harder = collect

@@ -1,10 +1,10 @@
-"""The hook `pytest_runtestloop` of the suite and of plugins. muster's own comes first, so pytest would not call them."""
+"""The hook `pytest_runtestloop` of the suite and of plugins. If one runs the tests itself, its reports are their results."""
 
 from __future__ import annotations
 
 import os
 from collections import defaultdict
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -12,9 +12,12 @@ from muster_pytest import anew, child, gathering
 from muster_pytest.garbage import YOUNG, Loading
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+
     from pluggy import HookImpl
 
 Reports = dict[str, list[pytest.TestReport]]
+DIVERTED = "a pytest_runtestloop runs tests itself"
 
 
 def is_wrapper(hook: HookImpl) -> bool:
@@ -33,7 +36,7 @@ def wrapping(config: pytest.Config) -> str:
 
 
 class Loops:
-    """Calls the others. Most only prepare something. If one runs the tests itself, its reports are their results."""
+    """Calls those that come behind muster's own, as pytest would not. Most only prepare something."""
 
     def __init__(self, loading: Loading) -> None:
         self.loading = loading
@@ -60,3 +63,35 @@ class Loops:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         self.reports[report.nodeid].append(report)
+
+
+class Around:
+    """Surrounds all other loops. Some take tests away from pytest's loop, or switch it off, and run them in their own way."""
+
+    def __init__(self, loops: Loops, afterwards: Callable[[pytest.Session, str], object]) -> None:
+        self.loops = loops
+        self.afterwards = afterwards
+        self.items: list[pytest.Item] = []
+        self.is_done = False
+
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> Generator[None, Any, None]:
+        self.items = list(session.items)
+        session.config.pluginmanager.register(self.loops)
+        result = yield
+        if not self.is_done and result.excinfo is None:
+            self.take_over(session)
+            self.put_back(session)
+            self.afterwards(session, DIVERTED)
+
+    def is_diverted(self, session: pytest.Session) -> bool:
+        return bool(session.config.option.collectonly) or len(session.items) < len(self.items)
+
+    def take_over(self, session: pytest.Session) -> None:
+        """From here on, tests are muster's to run or to report."""
+        self.is_done = True
+        if session.config.pluginmanager.is_registered(self.loops):
+            session.config.pluginmanager.unregister(self.loops)
+
+    def put_back(self, session: pytest.Session) -> None:
+        session.items = list(dict.fromkeys([*self.items, *session.items]))

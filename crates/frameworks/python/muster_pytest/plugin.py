@@ -27,6 +27,7 @@ class Plugin:
         self.loading = garbage.Loading()
         self.loading.start()
         self.loops = loops.Loops(self.loading)
+        self.around = loops.Around(self.loops, self.list_and_serve)
         self.connection = None
         self.listing = None
         self.held = None
@@ -132,12 +133,35 @@ class Plugin:
     def pytest_deselected(self, items):
         self.listing.deselected += len(items)
 
+    @pytest.hookimpl(trylast=True)
+    def pytest_collection_finish(self, session):
+        # Registered last, so that it is called first.
+        if not session.config.pluginmanager.is_registered(self.around):
+            session.config.pluginmanager.register(self.around)
+
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session):
+        failed, lists = self.has_failed(session), self.context.role == "collect"
+        diverted = self.around.is_diverted(session)
+        if diverted and not (failed or lists):
+            self.loading.stop(garbage.YOUNG)
+            return None
+        self.around.take_over(session)
+        if not diverted:
+            return self.list_and_serve(session, "" if failed or lists else self.loops.run(session, self))
+        self.around.put_back(session)
+        outcome = self.list_and_serve(session, loops.DIVERTED)
+        # Otherwise the other loop would run them now.
+        session.items = []
+        return outcome
+
+    def has_failed(self, session) -> bool:
+        return bool(self.listing.failed) and not session.config.option.continue_on_collection_errors
+
+    def list_and_serve(self, session, looped):
+        """`looped`: why another loop runs the tests; empty if none does."""
         going_on = session.config.option.continue_on_collection_errors
-        role = self.context.role
-        failed = bool(self.listing.failed) and not going_on
-        looped = "" if failed or role == "collect" else self.loops.run(session, self)
+        role, failed = self.context.role, self.has_failed(session)
         self.watch.stop()
         self.seeded.stop()
         self.listing.name_tests(session.items, going_on)

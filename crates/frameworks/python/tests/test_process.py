@@ -305,3 +305,26 @@ def test_old_garbage_is_finalized_at_the_end(suite, keeper):
     )
     keeper.share(slots=1)
     assert (folder / "finalized").exists()
+
+
+@pytest.mark.skipif(pytest.version_tuple < (9, 2), reason="older versions collect once at their end")
+def test_garbage_that_a_finalizer_releases_can_fail_the_runner(suite, keeper):
+    suite(
+        test_a="""
+        import gc
+        kept = []
+        class Inner:
+            def __del__(self): raise ValueError("left open")
+        class Outer:
+            def __del__(self): kept.clear()
+        def test_0():
+            inner, outer = Inner(), Outer()
+            inner.itself, outer.itself = inner, outer
+            kept.append(inner)
+            gc.collect()
+        """
+    )
+    names = keeper.load("-W", "error")
+    runner = keeper.fork()
+    runner.run(*names)
+    assert runner.stop() != 0

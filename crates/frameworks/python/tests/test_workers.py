@@ -235,3 +235,34 @@ def test_reports_of_plugins_have_all_tests(suite, keeper, requirement, arguments
     suite(test_a=TESTS)
     keeper.share(*arguments)
     assert count((suite.folder / "out").read_text()) == 3
+
+
+RESOURCES = {
+    "directory": ("tempfile.TemporaryDirectory()", "it.cleanup()", "os.path.isdir(it.name)"),
+    "file": ("tempfile.NamedTemporaryFile()", "it.close()", "os.path.exists(it.name)"),
+    "server": ("subprocess.Popen(['sleep', '60'])", "it.kill(); it.wait()", "'sleep' in open(f'/proc/{it.pid}/cmdline').read()"),
+}
+
+
+@pytest.mark.parametrize("hook", ["pytest_unconfigure", "cleanup"])
+@pytest.mark.parametrize("kind", RESOURCES)
+def test_a_runner_does_not_clean_up_what_a_plugin_made_for_all(suite, keeper, installed, kind, hook):
+    make, end, is_there = RESOURCES[kind]
+    plugin = f"""
+import subprocess, tempfile
+def pytest_configure(config):
+    config.it = it = {make}
+    if "cleanup" in globals(): config.add_cleanup(lambda: end(it))
+def end(it): {end}
+def {hook}(config): end(config.it)
+"""
+    installed("keeping", plugin)
+    suite(test_a=f"import gc, os\ndef test_0(pytestconfig):\n    gc.collect()\n    it = pytestconfig.it\n    assert {is_there}\n")
+    names = keeper.load("-p", "keeping")
+    assert keeper.ready()["fork"]
+    for slot in (0, 1):
+        runner = keeper.fork(slot, 2)
+        assert runner.run(*names)[0]["outcome"] == "passed"
+        assert runner.stop() == 0, runner.said()
+    code, said = keeper.finish()
+    assert code == 0, said
