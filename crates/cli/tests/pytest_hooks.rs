@@ -69,6 +69,40 @@ def pytest_runtestloop(session):
 }
 
 #[test]
+fn test_that_is_added_during_the_run_counts() {
+    let conftest = "\
+import pytest
+def pytest_runtest_call(item):
+    if item.name == 'test_b':
+        item.session.items.append(pytest.Function.from_parent(item.parent, name='late', callobj=item.module.late))
+";
+    for (slots, answer, code) in [("1", 42, 0), ("1", 41, 1), ("2", 42, 0), ("2", 41, 1)] {
+        let tests = format!(
+            "def test_a(): pass\ndef test_b(): pass\ndef late():\n    open('noted', 'a').write('late\\n')\n    assert {answer} == 42\n"
+        );
+        let Some(suite) = Suite::new(&[("test_a.py", &tests), ("conftest.py", conftest)]) else { return };
+        let done = suite.muster(&["--slots", slots]).exits(code);
+        assert_eq!(suite.sandbox.lines("noted"), ["late"]);
+        if code == 1 {
+            done.says("a test that a plugin added has failed: test_a.py::late").says("assert 41 == 42");
+        }
+    }
+}
+
+#[test]
+fn test_may_run_a_loop_of_its_own() {
+    let conftest = "\
+def pytest_runtest_call(item):
+    listed, item.session.items = item.session.items, []
+    note(item.ihook.pytest_runtestloop(session=item.session))
+    item.session.items = listed
+def pytest_sessionstart(session): session.config.option.continue_on_collection_errors = True
+";
+    let Some((_, noted)) = run(conftest, "19 passed + 1 failed") else { return };
+    assert!(noted.len() >= 20 && noted.iter().all(|answer| answer == "True"), "{noted:?}");
+}
+
+#[test]
 fn cleanup_runs_once() {
     let conftest = "def pytest_configure(config): config.add_cleanup(lambda: note('stopped'))";
     let Some((printed, noted)) = run(conftest, "19 passed + 1 failed") else { return };

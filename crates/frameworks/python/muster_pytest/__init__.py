@@ -35,6 +35,7 @@ run: tests may have changed either.
     durations.py    ... and how long the earlier ones take
     following.py    the next test, while it is not known
     setups.py       whether a new process can replace a runner
+    added.py        tests that plugins add while others run
     again.py        tests that plugins run again
     elsewhere.py    tests whose fixture only another runner can have
     outcome.py      from pytest's reports to one result

@@ -87,7 +87,7 @@ def why(plugin, code, arguments):
 def exit_code_of_runner(plugin, code):
     if not plugin.finished or code == INTERNAL_ERROR:
         return wire.BROKEN
-    return int(plugin.runner.leftover_failed)
+    return int(plugin.runner.leftover_failed or plugin.runner.added.has_failed)
 
 
 def leave(code, files, own):

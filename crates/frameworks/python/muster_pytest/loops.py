@@ -76,6 +76,10 @@ class Around:
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> Generator[None, Any, None]:
+        if self.is_done or session.config.pluginmanager.is_registered(self.loops):
+            # A test runs a loop of its own.
+            yield
+            return
         self.items = list(session.items)
         session.config.pluginmanager.register(self.loops)
         result = yield

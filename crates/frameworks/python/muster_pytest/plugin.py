@@ -141,6 +141,9 @@ class Plugin:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session):
+        if self.around.is_done:
+            # A test runs a loop of its own.
+            return None
         failed, lists = self.has_failed(session), self.context.role == "collect"
         diverted = self.around.is_diverted(session)
         if diverted and not (failed or lists):
@@ -196,9 +199,11 @@ class Plugin:
         if self.runner is not None:
             again.watch(session.config, self.runner)
             self.runner.serve()
+            failures = session.testsfailed
+            self.runner.added.run(self.runner)
             self.finished = True
             if self.whole:
-                self.template.end_whole(self.runner)
+                self.template.end_whole(self.runner, failures)
         garbage.spare_collections(ran_tests=self.runner is not None, exact=exact)
         return True
 

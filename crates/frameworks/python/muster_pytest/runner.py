@@ -14,6 +14,7 @@ import pytest
 from _pytest.runner import CallInfo
 
 from muster_pytest import capture, elsewhere, journal, limits, outcome, output, reordered, wire
+from muster_pytest.added import Added
 from muster_pytest.durations import Durations
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
 from muster_pytest.listing import Stand
@@ -99,6 +100,7 @@ class Runner:
         self.overwrites = Overwrites(context.directory)
         self.idle = Idle(session.config)
         self.setups = Setups(self.idle)
+        self.added = Added(session)
         self.words = self.captured = self.watchdog = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)

@@ -112,12 +112,12 @@ class Template:
                 self.held.deaf = False
         replay.end_workers()
 
-    def end_whole(self, runner):
+    def end_whole(self, runner, failures_told):
         """The tests have run in this process: what pytest does next is its own end."""
         terminal.leave_summaries_of_others(self.session.config)
         if self.held is not None:
             self.held.deaf = False
-        self.failures_told = self.session.testsfailed
+        self.failures_told = failures_told
         self.exited_well = runner.journal.exited_well
         runner.ended_by_pytest()
 
