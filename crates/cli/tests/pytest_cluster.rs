@@ -121,6 +121,18 @@ def pytest_runtest_call(item): open('$NOTED', 'a').write(item.name + '\\n')
 }
 
 #[test]
+fn tests_with_changing_names_are_found() {
+    let module = "\
+import time, uuid, pytest
+@pytest.mark.parametrize('kind, value', [('clock', time.time_ns()), *((f'id{n}', str(uuid.uuid4())) for n in 'xyz')])
+def test_value(kind, value): open('$NOTED', 'a').write(kind + '\\n')
+";
+    let Some(mut ran) = run(&[("test_a.py".into(), module)], "4 selected = 4 passed") else { return };
+    ran.sort();
+    assert_eq!(ran, ["clock", "idx", "idy", "idz"]);
+}
+
+#[test]
 fn suite_in_one_process_reports_its_end() {
     let conftest = "\
 seen = []

@@ -103,6 +103,15 @@ def pytest_sessionstart(session): session.config.option.continue_on_collection_e
 }
 
 #[test]
+fn failure_that_the_suite_counts_itself_fails_the_run() {
+    let tests = "def test_a(request): request.session.testsfailed += 1\ndef test_b(): pass\n";
+    for slots in ["1", "2"] {
+        let Some(suite) = Suite::new(&[("test_a.py", tests)]) else { return };
+        suite.muster(&["--slots", slots]).exits(1).says("added a failure to session.testsfailed");
+    }
+}
+
+#[test]
 fn cleanup_runs_once() {
     let conftest = "def pytest_configure(config): config.add_cleanup(lambda: note('stopped'))";
     let Some((printed, noted)) = run(conftest, "19 passed + 1 failed") else { return };

@@ -11,6 +11,7 @@ run: tests may have changed either.
     options.py      what of the user's options is ignored, refused or done by muster
 
     listing.py      the list of tests
+    shape.py        ... and names that differ each time it is made
     scopes.py       which fixtures a test shares with others
     order.py        tests that stay together because their order counts
     together.py     why all tests must run in one process

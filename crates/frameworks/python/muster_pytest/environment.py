@@ -24,13 +24,14 @@ PRIVATE = (
     "MUSTER_COLLECT_SOCKET",
     "MUSTER_ONE_PROCESS",
     "MUSTER_TEST_MS",
+    "MUSTER_LIST_SHAPE",
     "MUSTER_ONLY_WORKER",
     "MUSTER_FAILURES_MAX",
 )
 # By which muster gives all processes of a run the same hashes, where the user has not; what tests start has its own.
 HASH_SEED = "1597334677"
 # By these a suite makes names, as of a database, that are one process's own.
-OWN_NAMES = ((os, "getpid"), (tempfile, "mkdtemp"), (uuid, "uuid4"))
+OWN_NAMES = ((os, "getpid"), (tempfile, "mkdtemp"), (tempfile, "_mkstemp_inner"), (uuid, "uuid4"))
 # Python's own files, pytest's, and muster's.
 FOREIGN = tuple(os.path.dirname(os.path.abspath(file)) + os.sep for file in (os.__file__, _pytest.__file__, __file__))
 # A suite that looks at these while it is loaded is not the same in all runners.
@@ -57,6 +58,7 @@ class Context:
         self.alone = self.one_slot or bool(given.get("MUSTER_ONE_PROCESS"))
         # How long all tests took together in the last run; 0 if that is not known.
         self.test_s = int(given.get("MUSTER_TEST_MS") or 0) / 1000
+        self.list_shape = given.get("MUSTER_LIST_SHAPE", "")
         # After so many failures the session is over, as pytest's --maxfail has it; 0: as that says. None: a test that fails may
         # be tried again, and only muster knows.
         told = given.get("MUSTER_FAILURES_MAX")
@@ -111,7 +113,7 @@ class Watch:
 
     def __init__(self):
         self.readers = []
-        # Temporary directories that they made, each with the same sentence.
+        # Temporary directories and files that they made, each with the same sentence.
         self.folders = []
         # Why the process must not be forked, once that is known.
         self.against = None
@@ -152,11 +154,12 @@ class Watch:
             names = reader is not None and gives_name(name, os.path.basename(reader.f_code.co_filename))
             made = original(*arguments, **options)
             if names and not installed(reader.f_code.co_filename):
-                said = self.words(f"{name}()", reader)
-                if name == "mkdtemp":
-                    self.folders.append((made, said))
+                if name == "_mkstemp_inner":
+                    self.folders.append((made[1], self.words("a temporary file", reader)))
+                elif name == "mkdtemp":
+                    self.folders.append((made, self.words(f"{name}()", reader)))
                 else:
-                    self.readers.append(said)
+                    self.readers.append(self.words(f"{name}()", reader))
             return made
 
         return spy
@@ -237,7 +240,7 @@ class Watch:
 
 def gives_name(function, file):
     """Whether a file that asks for such a value names something by it."""
-    if file == "conftest.py" or function == "mkdtemp":
+    if file == "conftest.py" or function in ("mkdtemp", "_mkstemp_inner"):
         return True
     # An identifier that is random is a value in tests; a library that asks for its process does so to notice a fork.
     return function == "getpid" and (file.startswith("test") or file.endswith("_test.py"))

@@ -10,6 +10,8 @@ MESSAGE_CHARS_MAX = 1_000
 # Names that are like that of a test which is not here: told, and compared.
 NEAREST_MAX = 3
 NEAREST_COMPARED_MAX = 1_000
+# Parameters with so many digits may be the time or random. Versions have fewer.
+CHANGING_DIGITS_MIN = 6
 PROPERTIES_MAX = 100
 PROPERTY_CHARS_MAX = 10_000
 # Of one test; the middle is left out.

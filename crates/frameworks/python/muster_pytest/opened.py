@@ -6,6 +6,7 @@ files that are read, logs, muster's own descriptors and pytest's.
 
 from __future__ import annotations
 
+import fcntl
 import os
 import socket
 import stat
@@ -23,6 +24,7 @@ class Opened:
 
     def __init__(self) -> None:
         self.before = set(filter(None, map(identity, descriptors())))
+        self.memory_before = shared_memory()
 
     def note_own(self, descriptor: int) -> None:
         """This one is muster's, not the suite's."""
@@ -51,6 +53,16 @@ class Opened:
                 what = describe(descriptor, known[2])
                 if what:
                     yield what
+        if shared_memory() - self.memory_before:
+            yield "shared memory or a lock of multiprocessing"
+
+    def reopen_read_files(self) -> None:
+        """In a forked process: gives each file that the suite only reads a position of its own."""
+        for descriptor in descriptors():
+            known = identity(descriptor)
+            is_file = known is not None and known not in self.before and stat.S_ISREG(known[2])
+            if is_file and fcntl.fcntl(descriptor, fcntl.F_GETFL) & (os.O_ACCMODE | os.O_PATH) == os.O_RDONLY:
+                reopen(descriptor)
 
     def listening(self) -> str:
         """What there can be only once: a port on which this process or a child of it listens."""
@@ -77,6 +89,25 @@ def identity(descriptor: int) -> tuple[int, int, int] | None:
     except OSError:
         return None
     return status.st_dev, status.st_ino, status.st_mode
+
+
+def reopen(descriptor: int) -> None:
+    try:
+        with open(f"/proc/self/fd/{descriptor}", "rb", buffering=0) as own:
+            own.seek(os.lseek(descriptor, 0, os.SEEK_CUR))
+            os.dup2(own.fileno(), descriptor, inheritable=os.get_inheritable(descriptor))
+    except OSError:
+        # The file has no position, or has lost its permissions. It can still be read as before.
+        return
+
+
+def shared_memory() -> set[bytes]:
+    """The mappings in which one forked process would see what another writes."""
+    try:
+        with open("/proc/self/maps", "rb") as lines:
+            return {line for line in lines if b" rw-s " in line}
+    except OSError:
+        return set()
 
 
 def tracker() -> int | None:

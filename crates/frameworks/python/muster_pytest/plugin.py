@@ -7,7 +7,7 @@ from time import monotonic as _monotonic
 import pytest
 
 from muster_pytest import again, anew, capture, child, elsewhere, environment, fixtures, forking, handover, journal
-from muster_pytest import garbage, loops, measure, options, terminal, together, wire
+from muster_pytest import garbage, loops, measure, options, shape, terminal, together, wire
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.runner import Runner
 from muster_pytest.template import Template, gone
@@ -199,7 +199,10 @@ class Plugin:
         if self.runner is not None:
             again.watch(session.config, self.runner)
             self.runner.serve()
-            failures = session.testsfailed
+            failures = min(session.testsfailed, self.runner.failed_reports)
+            if session.testsfailed > failures:
+                os.write(2, b"muster: the suite or a plugin has added a failure to session.testsfailed\n")
+                self.runner.leftover_failed = True
             self.runner.added.run(self.runner)
             self.finished = True
             if self.whole:
@@ -210,7 +213,9 @@ class Plugin:
     def tell(self, session, failed, why):
         """The list of tests, to whoever wants it."""
         listing, listener = self.listing, self.listener
-        listener.send(listing.header(self.wishes))
+        # Other processes will load the suite again.
+        more = {"shape": shape.of(listing.tests)} if self.context.role == "collect" else {}
+        listener.send(listing.header(self.wishes) | more)
         tests = 0
         if not failed:
             tests = len(listing.tests)

@@ -13,7 +13,7 @@ from itertools import islice
 import pytest
 from _pytest.runner import CallInfo
 
-from muster_pytest import capture, elsewhere, journal, limits, outcome, output, reordered, wire
+from muster_pytest import capture, elsewhere, journal, limits, outcome, output, reordered, shape, wire
 from muster_pytest.added import Added
 from muster_pytest.durations import Durations
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
@@ -62,6 +62,7 @@ class Runner:
         self.config = session.config
         self.context = context
         self.tests = tests
+        self.names = shape.Names(tests, context.list_shape)
         self.journal = kept
         self.places = outcome.Places(session.config)
         self.renderer = output.Renderer(session.config)
@@ -75,6 +76,8 @@ class Runner:
         # It runs nothing more, and the keeper knows: what it is given still is somebody else's.
         self.leaving = False
         self.failures = 0
+        # What `session.testsfailed` is, unless the suite counts failures of its own there.
+        self.failed_reports = session.testsfailed
         self.threads = threading.enumerate()
         # When nothing was in flight last.
         self.used = usage()
@@ -150,6 +153,9 @@ class Runner:
             return False
         kind = message.get("type")
         if kind == "run":
+            for entry in message["items"]:
+                if entry["item"] not in self.tests:
+                    entry["item"] = self.names.own(entry["item"], entry.get("index", 0))
             if not self.leaving:
                 self.given.extend(message["items"])
             self.wanting = self.drained = False
@@ -448,6 +454,7 @@ class Runner:
 
     def note_report(self, report):
         self.reports.append(report)
+        self.failed_reports += report.failed and not hasattr(report, "wasxfail")
 
     def before_setup(self):
         # A plugin may run it again.

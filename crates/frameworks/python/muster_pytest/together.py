@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import signal
 
 import pytest
 
@@ -31,6 +32,7 @@ def reason(session: pytest.Session) -> str:
         of_options(session.config)
         or of_plugins(session)
         or of_order(session.items)
+        or of_timer()
         or loops.wrapping(session.config)
         or gathering.reason(session)
         or records.reason(session.items)
@@ -81,6 +83,11 @@ def of_order(items: list[pytest.Item]) -> str:
         if order.is_around_all(item):
             return f"{item.nodeid} is marked to run before or after all other tests"
     return ""
+
+
+def of_timer() -> str:
+    """A forked process inherits no timer."""
+    return "the suite has set an alarm for the whole session" if signal.getitimer(signal.ITIMER_REAL)[0] else ""
 
 
 def of_process(session: pytest.Session) -> str:

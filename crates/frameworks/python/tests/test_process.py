@@ -86,6 +86,44 @@ def test_a_runner_inherits_no_list_of_all_objects(suite, keeper):
     assert outcomes(keeper) == {"passed"}
 
 
+def test_runners_read_an_open_file_at_their_own_positions(suite, keeper):
+    suite(
+        **{"data.txt": "abc"},
+        test_a="""
+        data = open("data.txt", "rb", buffering=0)
+        data.read(1)
+        def test_0(): assert data.read() == b"bc"
+        """,
+    )
+    names = keeper.load()
+    assert [keeper.fork(slot, 2).run(*names)[0]["outcome"] for slot in (0, 1)] == ["passed", "passed"]
+
+
+@pytest.mark.parametrize(
+    ("made", "why"),
+    [
+        ("mmap.mmap(-1, 10)", "shared memory"),
+        ("multiprocessing.Lock()", "shared memory"),
+        ("multiprocessing.RawValue('i')", "shared memory"),
+        ("tempfile.NamedTemporaryFile()", "asks for a temporary file"),
+        ("tempfile.mkstemp(dir='.')", "asks for a temporary file"),
+        ("tempfile.NamedTemporaryFile().close()", ""),
+        ("mmap.mmap(-1, 10, mmap.MAP_PRIVATE)", ""),
+    ],
+)
+def test_a_suite_with_memory_or_a_file_for_all_is_not_forked(suite, keeper, made, why):
+    suite(test_a=f"import mmap, multiprocessing, tempfile\nkept = {made}\ndef test_0(): pass\n")
+    keeper.load()
+    ready = keeper.ready()
+    assert ready["fork"] == (not why) and why in ready["why"]
+
+
+def test_an_alarm_keeps_one_process(suite, keeper):
+    suite(conftest="import signal\nsignal.alarm(600)\n", test_a="def test_0(): pass\n")
+    keeper.load()
+    assert keeper.ready()["whole"]
+
+
 def test_a_server_with_a_pipe_keeps_one_process(suite, keeper):
     suite(
         conftest="""

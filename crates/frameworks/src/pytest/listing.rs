@@ -66,6 +66,9 @@ pub struct Header {
     /// Reason why all tests must run in one process, in their order. Empty if that is not necessary.
     #[serde(deserialize_with = "or_default")]
     pub one_process: String,
+    /// Digest of the names, without numbers that may differ each time. Empty if the listing process keeps the suite.
+    #[serde(deserialize_with = "or_default")]
+    pub shape: String,
 }
 
 /// Options of pytest's own `junitxml` plugin. Options that are not set are empty.

@@ -21,6 +21,8 @@ const ONLY_WORKER: &str = "MUSTER_ONLY_WORKER";
 const FAILURES_MAX: &str = "MUSTER_FAILURES_MAX";
 /// Variable that makes the process that loads the suite also run all of it.
 const ONE_PROCESS: &str = "MUSTER_ONE_PROCESS";
+/// Variable for [`expect_shape`].
+const LIST_SHAPE: &str = "MUSTER_LIST_SHAPE";
 
 /// Tests to run, as the user has specified them.
 #[derive(Clone, Debug, Default)]
@@ -76,6 +78,12 @@ pub fn run_in_one_process(spec: &mut RunnerSpec) {
 /// Tells the suite how long its tests took last time. If it cannot be forked, it weighs that against loading again.
 pub fn expect_test_time(spec: &mut RunnerSpec, us: u64) {
     spec.env.push(EnvVar { key: "MUSTER_TEST_MS".into(), value: (us / 1_000).to_string().into() });
+}
+
+/// Lets workers find a test by its position, if their own list has this shape. An empty shape forbids that.
+pub fn expect_shape(spec: &mut RunnerSpec, shape: &str) {
+    spec.env.retain(|variable| variable.key != LIST_SHAPE);
+    spec.env.extend((!shape.is_empty()).then(|| EnvVar { key: LIST_SHAPE.into(), value: shape.to_owned().into() }));
 }
 
 #[cfg(test)]

@@ -66,6 +66,9 @@ pub struct Item {
     pub token: u64,
     /// The framework's name of the test. In a program: the program's name, a space, and the test's name.
     pub item: String,
+    /// Position of the test in its run.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub index: u32,
     /// File for the test's output.
     pub output: String,
     /// Value of `MUSTER_METRICS` while the test runs alone.

@@ -50,7 +50,11 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     };
     let tasks = pytest::tasks(items, group_by).map_err(|error| Failure::collect(error.to_string()))?;
     let mut headline = verdict::collected(&collected, &done);
-    if matches!(draft.goal, Goal::Run { .. }) {
+    let is_whole_list = matches!(draft.goal, Goal::Run { .. });
+    if let Some(runner) = &mut draft.options().runner {
+        pytest::expect_shape(runner, if is_whole_list { &header.shape } else { "" });
+    }
+    if is_whole_list {
         draft.options().groups_pinned = group_by.is_pinned();
         if options.max_fail == 0 {
             draft.options().max_fail = header.maxfail;

@@ -154,7 +154,20 @@ impl Keeper {
                 let (token, item, confirms) = (start.token, start.item.clone(), start.confirms);
                 let settled = self.runners.checked.is_settled(start);
                 let earlier_files = if start.has_passed { start.earlier_files.clone() } else { Vec::new() };
-                Item { token, item, output, metrics, in_order, earlier_files, settled, confirms, others, traceparent }
+                let index = start.task.unwrap_or_default().index;
+                Item {
+                    token,
+                    item,
+                    index,
+                    output,
+                    metrics,
+                    in_order,
+                    earlier_files,
+                    settled,
+                    confirms,
+                    others,
+                    traceparent,
+                }
             })
             .collect();
         let alone = runner.isolated || program.is_some_and(|program| program.alone);
