@@ -118,9 +118,9 @@ def fork():
         return os.fork()
 
 
-def flush_files(config, opened) -> None:
+def flush_files(opened) -> None:
     """Each forked process would write buffered data again."""
-    if opened.has_files((os.devnull,), capture.descriptors(config)):
+    if opened.has_files((os.devnull,)):
         Heap.now().flush_files()
 
 
@@ -146,6 +146,8 @@ def fork_away(seeded):
         if seeded.noted:
             random.setstate(state)
         seeded.differ()
+        # Older versions of Python leave the parent's id there.
+        getattr(threading.current_thread(), "_set_native_id", bool)()
         return True
     _, status = os.waitpid(pid, 0)
     code = os.waitstatus_to_exitcode(status)

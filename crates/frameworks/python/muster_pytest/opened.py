@@ -11,7 +11,7 @@ import os
 import socket
 import stat
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 SQLITE = b"SQLite format 3\0"
 # As the kernel writes it: of TCP the state, of a local socket a flag.
@@ -27,7 +27,7 @@ class Opened:
         self.memory_before = shared_memory()
 
     def note_own(self, descriptor: int) -> None:
-        """This one is muster's, not the suite's."""
+        """This one is muster's or pytest's, not the suite's."""
         if self.before:
             self.before.update(filter(None, [identity(descriptor)]))
 
@@ -35,12 +35,11 @@ class Opened:
         """Whether nothing new is open. False where that cannot be seen."""
         return bool(self.before) and self.before.issuperset(filter(None, map(identity, descriptors())))
 
-    def has_files(self, own: tuple[str, ...], of_pytest: Iterable[int] = ()) -> bool:
+    def has_files(self, own: tuple[str, ...]) -> bool:
         """Whether the suite may have a file open. Paths that begin like one of `own` are muster's."""
-        harmless = self.before.union(map(identity, of_pytest))
         for descriptor in descriptors():
             known = identity(descriptor)
-            if known is None or known in harmless or os.readlink(f"/proc/self/fd/{descriptor}").startswith(own):
+            if known is None or known in self.before or os.readlink(f"/proc/self/fd/{descriptor}").startswith(own):
                 continue
             return True
         return not self.before
@@ -60,8 +59,8 @@ class Opened:
         """In a forked process: gives each file that the suite only reads a position of its own."""
         for descriptor in descriptors():
             known = identity(descriptor)
-            is_file = known is not None and known not in self.before and stat.S_ISREG(known[2])
-            if is_file and fcntl.fcntl(descriptor, fcntl.F_GETFL) & (os.O_ACCMODE | os.O_PATH) == os.O_RDONLY:
+            is_file = known is not None and known not in self.before and (stat.S_ISREG(known[2]) or stat.S_ISDIR(known[2]))
+            if is_file and is_read_only(descriptor):
                 reopen(descriptor)
 
     def listening(self) -> str:
@@ -91,14 +90,20 @@ def identity(descriptor: int) -> tuple[int, int, int] | None:
     return status.st_dev, status.st_ino, status.st_mode
 
 
+def is_read_only(descriptor: int) -> bool:
+    return fcntl.fcntl(descriptor, fcntl.F_GETFL) & os.O_ACCMODE == os.O_RDONLY
+
+
 def reopen(descriptor: int) -> None:
     try:
-        with open(f"/proc/self/fd/{descriptor}", "rb", buffering=0) as own:
-            own.seek(os.lseek(descriptor, 0, os.SEEK_CUR))
-            os.dup2(own.fileno(), descriptor, inheritable=os.get_inheritable(descriptor))
+        position = os.lseek(descriptor, 0, os.SEEK_CUR)
+        own = os.open(f"/proc/self/fd/{descriptor}", os.O_RDONLY)
     except OSError:
         # The file has no position, or has lost its permissions. It can still be read as before.
         return
+    os.lseek(own, position, os.SEEK_SET)
+    os.dup2(own, descriptor, inheritable=os.get_inheritable(descriptor))
+    os.close(own)
 
 
 def shared_memory() -> set[bytes]:
@@ -125,7 +130,8 @@ def describe(descriptor: int, mode: int) -> str:
     if stat.S_ISFIFO(mode):
         return "a pipe"
     if stat.S_ISREG(mode):
-        return database(descriptor)
+        is_scratch = os.fstat(descriptor).st_nlink == 0 and not is_read_only(descriptor)
+        return "a temporary file" if is_scratch else database(descriptor)
     if not stat.S_IFMT(mode):
         return os.readlink(f"/proc/self/fd/{descriptor}").removeprefix("anon_inode:").strip("[]")
     return ""

@@ -115,6 +115,8 @@ class Plugin:
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionstart(self, session):
         self.held = terminal.hold(session.config)
+        for descriptor in capture.descriptors(session.config):
+            self.watch.opened.note_own(descriptor)
         self.listing = Listing(session.config)
 
     @pytest.hookimpl(hookwrapper=True)

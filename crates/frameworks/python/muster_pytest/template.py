@@ -35,7 +35,7 @@ class Template:
         elif why:
             self.connection.send({"type": "ready", "fork": False, "why": why})
         else:
-            forking.flush_files(self.session.config, opened)
+            forking.flush_files(opened)
             self.connection.send({"type": "ready", "fork": True, "why": ""})
         while True:
             message = self.connection.receive()

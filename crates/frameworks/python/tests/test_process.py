@@ -104,9 +104,10 @@ def test_runners_read_an_open_file_at_their_own_positions(suite, keeper):
     [
         ("mmap.mmap(-1, 10)", "shared memory"),
         ("multiprocessing.Lock()", "shared memory"),
-        ("multiprocessing.RawValue('i')", "shared memory"),
+        ("multiprocessing.RawValue('i')", "was opened"),
         ("tempfile.NamedTemporaryFile()", "asks for a temporary file"),
         ("tempfile.mkstemp(dir='.')", "asks for a temporary file"),
+        ("tempfile.TemporaryFile()", "a temporary file was opened"),
         ("tempfile.NamedTemporaryFile().close()", ""),
         ("mmap.mmap(-1, 10, mmap.MAP_PRIVATE)", ""),
     ],
@@ -116,6 +117,11 @@ def test_a_suite_with_memory_or_a_file_for_all_is_not_forked(suite, keeper, made
     keeper.load()
     ready = keeper.ready()
     assert ready["fork"] == (not why) and why in ready["why"]
+
+
+def test_a_runner_knows_the_id_of_its_thread(ran):
+    runner = ran(test_a="import threading\ndef test_0(): assert threading.main_thread().native_id == threading.get_native_id()\n")
+    assert runner.results["test_a.py::test_0"]["outcome"] == "passed"
 
 
 def test_an_alarm_keeps_one_process(suite, keeper):

@@ -10,13 +10,15 @@ ASK = """
 import sys
 sys.path.insert(0, {home!r})
 import pytest
-from muster_pytest import environment, together
+from muster_pytest import capture, environment, together
 class Muster:
     __name__ = "muster"
     context = environment.Context({{}})
     watch = environment.Watch()
     watch.look_at_descriptors()
     watch.start()
+    def pytest_sessionstart(self, session):
+        for descriptor in capture.descriptors(session.config): self.watch.opened.note_own(descriptor)
 class Ask:
     def pytest_runtestloop(self, session):
         print("because:", together.reason(session))
