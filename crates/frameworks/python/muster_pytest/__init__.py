@@ -47,6 +47,7 @@ run: tests may have changed either.
     replay.py       the template gives pytest what runners left
     capture.py      captured output in files that outlive the process
     terminal.py     pytest's terminal reporter, kept quiet
+    old_folders.py  pytest's cleanup of earlier runs, one session at a time
     measure.py      pytest-cov
     fixtures.py     in place of pytest-xdist, where it is not installed
 """

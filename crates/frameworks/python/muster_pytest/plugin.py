@@ -7,7 +7,7 @@ from time import monotonic as _monotonic
 import pytest
 
 from muster_pytest import again, anew, capture, child, elsewhere, environment, fixtures, forking, handover, journal
-from muster_pytest import garbage, loops, measure, options, shape, terminal, together, wire
+from muster_pytest import garbage, loops, measure, old_folders, options, shape, terminal, together, wire
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.runner import Runner
 from muster_pytest.template import Template, gone
@@ -229,6 +229,7 @@ class Plugin:
         listener.finish({**message, "fork": not (failed or why), "why": why})
 
     def become_template(self, session, why, looped):
+        old_folders.take_turns()
         if not self.whole:
             factory = getattr(session.config, "_tmp_path_factory", None)
             self.context.basetemp = factory.getbasetemp() if factory is not None else None

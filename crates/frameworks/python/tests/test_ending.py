@@ -170,3 +170,19 @@ def test_a_directory_of_a_failed_test_is_kept_where_only_those_are(suite, keeper
     runner.stop()
     keeper.finish()
     assert list((suite.folder / "base").rglob("evidence"))
+
+
+def test_old_directories_are_deleted_under_a_lock(suite, keeper, tmp_path):
+    folder = suite(
+        conftest="""
+        import fcntl, os, _pytest.pathlib
+        def look(root, *_):
+            try: fcntl.flock(os.open(root, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError: open("locked", "w").close()
+            return []
+        _pytest.pathlib.cleanup_candidates = look
+        """,
+        test_a="def test_0(): pass",
+    )
+    assert keeper.share(slots=1, env={"PYTEST_DEBUG_TEMPROOT": str(tmp_path)})[0] == 0
+    assert (folder / "locked").exists()
