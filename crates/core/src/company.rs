@@ -43,7 +43,7 @@ pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {
 }
 
 /// Returns the earlier files of a suite in which a test has passed on the worker of this task's last attempt, nearest
-/// first. A broken worker passes nothing, so its failures cost no such check.
+/// first. A broken worker passes nothing, so its failures cost no such check. Files with a crash or timeout are left out.
 pub(crate) fn earlier_files(run: &Run, index: u32, task: &Task) -> Vec<String> {
     let Some(worker) = task.attempts().last().map(|attempt| &attempt.worker) else { return Vec::new() };
     let earlier: Vec<&Task> = (0..index).rev().take(EARLIER_FILES_TESTS_MAX).filter_map(|at| run.task(at)).collect();
@@ -52,7 +52,9 @@ pub(crate) fn earlier_files(run: &Run, index: u32, task: &Task) -> Vec<String> {
         let file = file_of(tests[0]);
         let attempts = || tests.iter().filter_map(|test| test.attempts().last());
         let has_passed = |attempt: &Attempt| attempt.worker == *worker && outcome_of(attempt) == Outcome::Passed;
-        if file == file_of(task) || !attempts().any(has_passed) {
+        let ends_process = |attempt: &Attempt| matches!(outcome_of(attempt), Outcome::Crashed | Outcome::TimedOut);
+        let would_end_check = tests.iter().flat_map(|test| test.attempts()).any(ends_process);
+        if file == file_of(task) || would_end_check || !attempts().any(has_passed) {
             continue;
         }
         bytes += file.len();

@@ -208,6 +208,33 @@ fn doubted_worker_serves_other_runs() {
 }
 
 #[test]
+fn confirmation_names_the_safe_files_of_the_first_worker() {
+    let mut options = RunOptions { runner: Some(RunnerSpec::default()), ..Default::default() };
+    options.set_confirm_failures(ConfirmFailures::Auto);
+    let tests = [
+        ("a.py::t", 1, Outcome::Passed),
+        ("b.py::t", 2, Outcome::Passed),
+        ("c.py::t", 1, Outcome::Passed),
+        ("c.py::u", 1, Outcome::TimedOut),
+        ("d.py::t", 1, Outcome::Passed),
+        ("e.py::t", 1, Outcome::Passed),
+        ("e.py::u", 1, Outcome::Failed),
+    ];
+    let mut world = World::with_run(
+        options,
+        tests.map(|(name, ..)| TaskSpec { item: name.into(), command: None, ..task(name) }).into(),
+    );
+    assert_eq!(["w1", "w2"].map(|name| world.register(name, 1)), [1, 2]);
+    for (index, (_, session, outcome)) in (0..).zip(tests) {
+        assert_eq!(world.grant(index, session), 1);
+        world.finish(index, outcome).expect("taken");
+    }
+    assert_eq!(world.grant(6, 2), 1);
+    let lease = muster_core::view::lease(&world.state, TaskRef::at(1, 6)).expect("leased");
+    assert_eq!(lease.earlier_files, ["d.py", "a.py"]);
+}
+
+#[test]
 fn open_circuit_recalls_queued_leases() {
     let mut world = world(2);
     let many = RegisterWorker { name: "w3".into(), slots: 1, leases_max: 8, ..Default::default() };
