@@ -94,7 +94,7 @@ fn failure_is_confirmed_after_an_earlier_file() {
 }
 
 #[test]
-fn failure_that_does_not_recur_after_an_earlier_file_is_flaky() {
+fn pass_after_the_earlier_file_is_flaky() {
     let head = "import os, pytest\npytestmark = pytest.mark.xdist_group('shop')\n";
     let first = format!("{head}def test_first(): open('$NOTED', 'a').write('first\\n')\n");
     let once =

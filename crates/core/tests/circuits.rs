@@ -208,7 +208,7 @@ fn doubted_worker_serves_other_runs() {
 }
 
 #[test]
-fn confirmation_names_the_safe_files_of_the_first_worker() {
+fn confirmation_names_only_safe_files() {
     let mut options = RunOptions { runner: Some(RunnerSpec::default()), ..Default::default() };
     options.set_confirm_failures(ConfirmFailures::Auto);
     let tests = [
