@@ -5,14 +5,12 @@ anew in any case.
 """
 
 import os
-import select
 import sys
 import tempfile
 
 import _pytest.capture
 
 _open, _fstat, _dup2, _close = os.open, os.fstat, os.dup2, os.close
-_poll, _closed = select.poll, select.POLLNVAL
 _flags = os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC
 
 
@@ -127,14 +125,11 @@ class Guard:
         self.look()
 
     def look(self):
-        # One call for all of them: asked for no event, it reports those that are closed.
-        self.poll = _poll()
-        for descriptor in (0, 1, 2, *descriptors(self.config)):
-            self.poll.register(descriptor, 0)
+        self.known = [(descriptor, identity(descriptor)) for descriptor in descriptors(self.config)]
 
     def restore(self):
         """Whether something had to be."""
-        if not any(events & _closed for _, events in self.poll.poll(0)):
+        if all(identity(descriptor) == known for descriptor, known in self.known) and all(map(identity, (0, 1, 2))):
             return False
         manager = self.config.pluginmanager.getplugin("capturemanager")
         if manager is not None:
