@@ -334,8 +334,8 @@ impl RaftHandle {
     }
 
     /// Stops the node and releases its files. They can be opened again when this returns, even with an error. An error
-    /// means that storage failed, before or while the last bytes were written. Acknowledged entries are safe in any
-    /// case.
+    /// means that the log could not be closed; [`Self::failed`] reports other failures. Acknowledged entries are safe
+    /// in any case.
     pub async fn shutdown(self) -> Result<(), StorageFailure> {
         let Parts { raft, shared, wal, failure, .. } = &self.inner.parts;
         self.inner.in_flight.close();

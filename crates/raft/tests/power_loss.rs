@@ -52,7 +52,8 @@ async fn entries_survive_power_loss() {
     let mount = || Mounted::mount(&["-o", "loop", image.to_str().expect("UTF-8")], &place);
 
     let mut acknowledged = 0;
-    for round in [1, 20, 70, 5] {
+    // The third round ends while the first snapshot is being written.
+    for round in [1, 20, 5, 70, 5] {
         let Some(disk) = mount() else { return };
         let node = started(&place).await;
         assert!(node.read(|state| state.log_time().us()) >= acknowledged, "acknowledged entries are lost");
@@ -64,7 +65,9 @@ async fn entries_survive_power_loss() {
         cut_power(&place);
         let error = propose(&node).await.expect_err("there is no disk");
         assert!(matches!(error, ProposeError::Storage(_)), "{error}");
-        node.shutdown().await.expect_err("the log could not be closed cleanly");
+        // If a snapshot notices the loss first, the node stops before the log has a failed write.
+        let by_snapshot = error.to_string().contains("raft/snapshot");
+        assert!(node.shutdown().await.is_err() || by_snapshot, "the log was closed cleanly after: {error}");
         drop(disk);
     }
     let Some(_disk) = mount() else { return };
