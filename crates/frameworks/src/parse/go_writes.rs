@@ -1,6 +1,9 @@
 //! Reads the output of a Go test binary with `-test.v`, write by write. Go writes each line of its own at once, and
 //! also a test's report with those of its subtests. So these lines are found wherever a test has left the line. They
 //! get the markers that newer versions of Go print themselves.
+//!
+//! Writes can also arrive joined: after a write through `/dev/stderr`, or if `TestMain` copies the output. Go's lines
+//! are then found only where they begin a line.
 
 use super::go_text::MARKER;
 use super::{Event, Format, Reader};
@@ -15,6 +18,10 @@ pub struct GoWrites {
     /// Size of a part of a write that has more parts after it.
     part_bytes: usize,
     report: Report,
+    /// End of a part of joined writes that may be the beginning of a line of Go.
+    cut: Vec<u8>,
+    /// True if the last line of joined writes belongs to a report.
+    in_report: bool,
 }
 
 /// Progress of a report that is being written.
@@ -31,7 +38,7 @@ impl GoWrites {
     /// Creates a reader for the beginning of a program's output. Writes longer than `part_bytes` arrive in parts of
     /// that length.
     pub fn new(part_bytes: usize) -> Self {
-        Self { marked: Format::GoMarked.reader(), part_bytes, report: Report::No }
+        Self { marked: Format::GoMarked.reader(), part_bytes, report: Report::No, cut: Vec::new(), in_report: false }
     }
 
     fn report(&mut self, write: &[u8], mut at_line: bool, events: &mut Vec<Event>) {
@@ -44,6 +51,28 @@ impl GoWrites {
         }
         self.report = if write.len() == self.part_bytes { Report::GoesOn { line: at_line } } else { Report::No };
     }
+
+    /// Reads output that may contain several writes of Go.
+    fn joined(&mut self, write: &[u8], events: &mut Vec<Event>) {
+        let goes_on = write.len().is_multiple_of(self.part_bytes);
+        let text = [&std::mem::take(&mut self.cut), write].concat();
+        let mut is_copy = false;
+        for line in text.split_inclusive(|byte| *byte == b'\n') {
+            if goes_on && !line.ends_with(b"\n") && line.len() < self.part_bytes && may_be_of_go(line) {
+                return self.cut.extend_from_slice(line);
+            }
+            let is_report = line.starts_with(b"--- ") || self.in_report && line.trim_ascii_start().starts_with(b"--- ");
+            self.in_report = is_report || self.in_report && line.starts_with(b" ");
+            if !is_copy && (is_report || is_update(line)) {
+                self.marked.read(&[MARKER], events);
+            }
+            let before = events.len();
+            self.marked.read(line, events);
+            // Go cannot begin this test now, so a test has printed the output of another process.
+            let begins = || events[before..].iter().any(|event| matches!(event, Event::Started { .. }));
+            is_copy |= line.starts_with(b"=== RUN ") && !begins();
+        }
+    }
 }
 
 impl Reader for GoWrites {
@@ -54,13 +83,14 @@ impl Reader for GoWrites {
             return self.report(write, line, events);
         }
         self.report = Report::No;
+        if is_report(write, self.part_bytes) || is_update(write) {
+            self.marked.read(&std::mem::take(&mut self.cut), events);
+        }
         if is_report(write, self.part_bytes) {
+            self.in_report = false;
             return self.report(write, true, events);
         }
-        if is_update(write) {
-            self.marked.read(&[MARKER], events);
-        }
-        self.marked.read(write, events);
+        self.joined(write, events);
     }
 
     fn settle(&mut self, events: &mut Vec<Event>) {
@@ -68,6 +98,7 @@ impl Reader for GoWrites {
     }
 
     fn end(&mut self, events: &mut Vec<Event>) {
+        self.marked.read(&std::mem::take(&mut self.cut), events);
         self.marked.end(events);
     }
 }
@@ -76,6 +107,12 @@ impl Reader for GoWrites {
 fn is_update(write: &[u8]) -> bool {
     let Some((b'\n', line)) = write.split_last() else { return false };
     !line.contains(&b'\n') && (line.starts_with(b"=== ") || matches!(line, b"PASS" | b"FAIL"))
+}
+
+/// Returns true if a line of Go can begin with these bytes.
+fn may_be_of_go(begun: &[u8]) -> bool {
+    let begun = begun.trim_ascii_start();
+    [b"=== ", b"--- ", b"PASS", b"FAIL"].iter().any(|word| word.iter().zip(begun).all(|(is, wanted)| is == wanted))
 }
 
 /// Returns true for `--- PASS: TestX (0.00s)`. All lines after it are indented, except the output of an example.
@@ -136,6 +173,25 @@ mod tests {
         assert_eq!(ends(&[&child[..], &failed].concat()), ["TestA Failed the reason"]);
         let subtest = ["=== RUN   TestA/b\n", "--- PASS: TestA (0.01s)\n    --- PASS: TestA/b (0.00s)\n", "PASS\n"];
         assert_eq!(ends(&[&child[..], &subtest].concat()), ["TestA/b", "TestA"]);
+    }
+
+    /// The pipe joins writes after one through `/dev/stderr`, and so does a `TestMain` that copies the output.
+    #[test]
+    fn lines_are_found_in_joined_writes() {
+        let joined = "x\n--- PASS: TestA (0.00s)\n=== RUN   TestB\n=== RUN   TestB/c\n    b_test.go:3: the reason\n\
+            --- FAIL: TestB (0.00s)\n    --- FAIL: TestB/c (0.00s)\nFAIL\n";
+        let wanted = ["TestA", "TestB/c Failed the reason", "TestB Failed a subtest failed"];
+        assert_eq!(ends(&["=== RUN   TestA\n", joined]), wanted);
+        for before in PART_BYTES - joined.len()..PART_BYTES {
+            assert_eq!(ends(&["=== RUN   TestA\n", &format!("{}{joined}", "x".repeat(before))]), wanted, "{before}");
+        }
+    }
+
+    #[test]
+    fn printed_run_of_all_tests_ends_none() {
+        let child = "=== RUN   TestA\n--- PASS: TestA (0.00s)\n=== RUN   TestB\n--- PASS: TestB (0.00s)\nPASS\n";
+        let writes = ["=== RUN   TestA\n", child, "--- FAIL: TestA (0.00s)\n", "FAIL\n"];
+        assert_eq!(ends(&writes), ["TestA Failed failed"]);
     }
 
     #[test]
