@@ -307,13 +307,39 @@ fn test_main_decides_as_with_go_test() {
     for (tests, main, exit, counts) in [
         ("", "os.Exit(1)", 1, "2 selected = 1 passed + 1 failed"),
         (tests, "flag.Set(\"test.run\", \"A\")", 0, "3 selected = 2 passed + 1 skipped"),
-        (tests, "flag.Set(\"test.v\", \"false\")", 1, "3 selected = 1 passed + 2 crashed"),
+        (tests, "flag.Set(\"test.v\", \"false\")", 1, "3 selected = 1 passed + 1 skipped + 1 failed"),
         (tests, unfiltered, 1, "3 selected = 2 passed + 1 failed"),
     ] {
         let code = format!("{tests}func TestMain(m *testing.M) {{ flag.Parse(); {main}; m.Run() }}");
         let Some(done) = run_code(&code, "", "") else { return };
         done.exits(exit).says(counts);
     }
+}
+
+#[test]
+fn test_main_runs_without_selected_tests() {
+    for (main, exit, counts) in [("os.Exit(3)", 1, "1 passed + 1 failed"), ("m.Run()", 0, "2 selected = 2 passed")] {
+        let code = format!("func TestB(t *testing.T) {{ t.Fail() }}\nfunc TestMain(m *testing.M) {{ {main} }}");
+        let Some(done) = run_code(&code, "", "-run Other") else { return };
+        done.exits(exit).says(counts);
+    }
+}
+
+#[test]
+fn failure_of_a_second_round_is_named() {
+    let code = "var second bool\nfunc TestA(t *testing.T) { if second { t.Fatal(\"the reason\") } }\n\
+                func TestB(t *testing.T) {}\nfunc TestMain(m *testing.M) { m.Run(); second = true; m.Run() }";
+    let Some(done) = run_code(code, "", "") else { return };
+    done.exits(1).says("TestA failed when TestMain ran it again: the reason");
+}
+
+/// Programs look at their own path to find out whether Go has built them just for this run.
+#[test]
+fn program_is_in_a_go_build_directory() {
+    let code = "func TestA(t *testing.T) { for at := range os.Args[0][9:] { if os.Args[0][at:at+9] == \"/go-build\" \
+                { return } }; t.Fatal(os.Args[0]) }";
+    let Some(done) = run_code(code, "", "-benchmem -benchtime 1x") else { return };
+    done.exits(0).says("2 selected = 2 passed");
 }
 
 #[test]

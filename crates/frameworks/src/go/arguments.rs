@@ -36,7 +36,7 @@ const BUILDS: &str = "muster runs what it builds; to build only, use go test";
 const MEASURES: &str = "muster runs tests; to measure, use go test";
 const SEEDS: &str = "muster runs the seeds of fuzz tests; to find new ones, use go test";
 /// Flags that muster sets itself or cannot accept, and why.
-const REFUSED: [Refused; 19] = [
+const REFUSED: [Refused; 17] = [
     ("-c", BUILDS),
     ("-o", BUILDS),
     ("-n", BUILDS),
@@ -45,8 +45,6 @@ const REFUSED: [Refused; 19] = [
     ("-json", "muster reads the output itself; --events FILE before the -- writes JSON, --junit FILE a report"),
     ("-list", "muster lists the tests itself; to select tests, use -run"),
     ("-bench", MEASURES),
-    ("-benchtime", MEASURES),
-    ("-benchmem", MEASURES),
     ("-fuzz", SEEDS),
     ("-fuzztime", SEEDS),
     ("-fuzzminimizetime", SEEDS),
@@ -60,8 +58,9 @@ const REFUSED: [Refused; 19] = [
 /// Flags that make programs write files on the machine where they run.
 const WRITES: [&str; 6] = ["coverprofile", "cpuprofile", "memprofile", "blockprofile", "mutexprofile", "trace"];
 /// Flags that do not take the next argument as their value.
-const WITHOUT_VALUE: [&str; 16] = [
+const WITHOUT_VALUE: [&str; 17] = [
     "a",
+    "benchmem",
     "v",
     "cover",
     "failfast",

@@ -43,7 +43,8 @@ pub(super) fn room(home: &Path, name: &str) -> io::Result<PathBuf> {
 /// Creates a hard link to the program, or a copy, in a directory of its own. Packages can have the same name.
 fn keep(program: &Path, home: &Path) -> io::Result<PathBuf> {
     let name = program.file_name().ok_or_else(|| io::Error::other("it has no name"))?;
-    let kept = room(home, "program")?.join(name);
+    // Programs look for this word in their path to find out whether they run as a test.
+    let kept = room(home, "go-build")?.join(name);
     second(program, &kept)?;
     match second(&program.with_file_name(MAIN), &kept.with_file_name(MAIN)) {
         // Without the source, muster asks the program itself for its tests.

@@ -78,6 +78,7 @@ pub fn collect(
             takers.into_iter().map(|taker| taker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         (built, taken.fold(rung, Result::and))
     });
+    packages.add_unselected();
     let covered = packages.profile.as_ref().map_or(Ok(()), Profile::end);
     // Files that cannot be removed here are removed with the programs.
     let _ = std::fs::remove_dir_all(&work);
@@ -98,6 +99,10 @@ struct Packages<'a> {
     profile: Option<Profile>,
     /// Programs that have tests. They are kept for their names, each of which must be unique.
     programs: Mutex<Vec<TestProgram>>,
+    /// Packages with a `TestMain`, none of whose tests is selected.
+    unselected: Mutex<Vec<Whole>>,
+    /// True once any package has something to run.
+    has_listed: AtomicBool,
     listed: &'a (dyn Fn(Listing) + Sync),
 }
 
@@ -109,7 +114,16 @@ impl<'a> Packages<'a> {
         listed: &'a (dyn Fn(Listing) + Sync),
     ) -> Self {
         let base = request.base.canonicalize().unwrap_or_else(|_| request.base.to_owned());
-        Self { request, base, verbose, profile, programs: Mutex::default(), listed }
+        Self {
+            request,
+            base,
+            verbose,
+            profile,
+            programs: Mutex::default(),
+            unselected: Mutex::default(),
+            has_listed: AtomicBool::new(false),
+            listed,
+        }
     }
 
     /// Lists the tests of a package, and reports them.
@@ -127,10 +141,15 @@ impl<'a> Packages<'a> {
         match listed {
             Err(why) => {
                 listing.notices.push(format!("{name} cannot list its tests ({why}): it runs as a whole"));
-                listing.wholes.push(Whole { name, command: whole(start) });
+                listing.wholes.push(Whole { name, command: whole(start, run) });
             }
-            Ok(tests) if tests.is_empty() && listing::has_only_main(start) => {
-                listing.wholes.push(Whole { name, command: whole(start) });
+            Ok(tests) if tests.is_empty() && listing::has_main(start) => {
+                let whole = Whole { name, command: whole(start, run) };
+                if !listing::has_no_tests(start) {
+                    self.unselected.lock().unwrap_or_else(PoisonError::into_inner).push(whole);
+                    return Ok(());
+                }
+                listing.wholes.push(whole);
             }
             Ok(tests) if tests.is_empty() => return Ok(()),
             Ok(tests) => {
@@ -144,8 +163,17 @@ impl<'a> Packages<'a> {
                 listing.tests.extend(tests.into_iter().map(|name| Test { program: 0, name, group }));
             }
         }
+        self.has_listed.store(true, Ordering::Relaxed);
         (self.listed)(listing);
         Ok(())
+    }
+
+    /// Reports the packages that only run their `TestMain`. Alone they would make a mistyped `-run` look like a pass.
+    fn add_unselected(&self) {
+        let wholes = std::mem::take(&mut *self.unselected.lock().unwrap_or_else(PoisonError::into_inner));
+        for whole in wholes.into_iter().filter(|_| self.has_listed.load(Ordering::Relaxed)) {
+            (self.listed)(Listing { wholes: vec![whole], ..Listing::default() });
+        }
     }
 
     fn program(&self, name: &str, start: &Start, run: Option<&str>, tests: usize) -> TestProgram {
@@ -178,10 +206,11 @@ const QUIET: &str = "-test.v=false";
 /// Variables that muster sets to record the starts.
 const OURS: [&str; 2] = [KEEP_VARIABLE, WORK_VARIABLE];
 
-fn whole(start: &Start) -> CommandSpec {
+fn whole(start: &Start, run: Option<&str>) -> CommandSpec {
+    let run = run.map(|run| format!("-test.run={run}"));
     let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
     CommandSpec {
-        argv: start.program.iter().chain(&start.args).map(|word| bytes(word)).collect(),
+        argv: start.program.iter().chain(&run).chain(&start.args).map(|word| bytes(word)).collect(),
         cwd: bytes(&start.cwd),
         env: start.added(&OURS).map(|(key, value)| EnvVar { key: bytes(key), value: bytes(value) }).collect(),
         list: None,

@@ -27,9 +27,14 @@ pub(super) fn list(start: &Start, arguments: &Arguments) -> Result<Vec<String>, 
     Ok(tests)
 }
 
-/// Returns true if the program has no tests but a `TestMain`, which may run something else.
-pub(super) fn has_only_main(start: &Start) -> bool {
-    source_of(start).is_some_and(|main| main.contains(".TestMain(m)") && tests_of_main(&main) == Some(Vec::new()))
+/// Returns true if the program has a `TestMain`. It runs even if no test is selected, and may fail.
+pub(super) fn has_main(start: &Start) -> bool {
+    source_of(start).is_some_and(|main| main.contains(".TestMain(m)"))
+}
+
+/// Returns true if the program has no tests at all, selected or not.
+pub(super) fn has_no_tests(start: &Start) -> bool {
+    source_of(start).is_some_and(|main| tests_of_main(&main) == Some(Vec::new()))
 }
 
 fn source_of(start: &Start) -> Option<String> {

@@ -1,6 +1,6 @@
 //! One process and its tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -52,6 +52,8 @@ pub(super) struct BatchProcess<'a> {
     shuffled: Vec<u8>,
     /// Reason for which the program died.
     death: Option<String>,
+    /// First failure of a test that had already ended: `TestMain` may run all tests several times.
+    failed_again: Option<String>,
     /// Result of the very last test. It is held because a later failure of the program may still change it.
     last: Option<(Item, TestResult)>,
 }
@@ -78,6 +80,7 @@ impl<'a> BatchProcess<'a> {
             nobodys: Vec::new(),
             shuffled: Vec::new(),
             death: None,
+            failed_again: None,
             last: None,
         }
     }
@@ -182,7 +185,10 @@ impl<'a> BatchProcess<'a> {
     fn nobodys(&mut self, bytes: &[u8]) {
         if matches!(bytes.trim_ascii(), b"PASS" | b"FAIL") {
             self.finished = true;
-            self.nobodys.clear();
+            // Without verbose output, this is all that is known about the tests.
+            if self.ended > 0 {
+                self.nobodys.clear();
+            }
             return;
         }
         if self.ended == 0 && bytes.starts_with(SHUFFLED) {
@@ -194,7 +200,12 @@ impl<'a> BatchProcess<'a> {
 
     fn test_ended(&mut self, runner: &mut Runner, mut end: CaseEnd) -> io::Result<()> {
         let rounds = self.asked.rounds_of(&end.id);
-        let Some(test) = self.tests.get_mut(&end.id) else { return Ok(()) };
+        let Some(test) = self.tests.get_mut(&end.id) else {
+            if end.outcome == CaseOutcome::Failed && self.failed_again.is_none() {
+                self.failed_again = Some(format!("{} failed when TestMain ran it again: {}", end.id, end.message));
+            }
+            return Ok(());
+        };
         test.begin(runner)?;
         if test.goes_on(&mut end, rounds) {
             return runner.ended(test.pending());
@@ -353,12 +364,20 @@ impl<'a> BatchProcess<'a> {
             // The program was listed by an older muster, or is not the listed one.
             return self.give_up(runner, "has no such test: was it rebuilt?");
         }
-        if self.failed == 0 && end.code != Some(0) {
+        let printed = String::from_utf8_lossy(&self.nobodys).into_owned();
+        let failed: BTreeSet<&str> = printed.lines().filter_map(failed_in).filter(|_| end.code != Some(0)).collect();
+        if self.failed == 0 && end.code != Some(0) && !failed.iter().any(|name| self.tests.contains_key(*name)) {
             return self.none_began(runner, end);
         }
-        for mut test in std::mem::take(self.tests).into_values() {
+        for (name, mut test) in std::mem::take(self.tests) {
             test.begin(runner)?;
-            runner.ended(test.gone(Outcome::Skipped, "not reported: its TestMain has changed -run or -v"))?;
+            let result = if failed.contains(name.as_str()) {
+                test.held.add(&test.item, &self.nobodys);
+                test.gone(Outcome::Failed, "its TestMain has changed -v, so the output is that of all failed tests")
+            } else {
+                test.gone(Outcome::Skipped, "not reported: its TestMain has changed -run or -v")
+            };
+            runner.ended(result)?;
         }
         Ok(())
     }
@@ -377,9 +396,15 @@ impl<'a> BatchProcess<'a> {
     fn why(&self) -> String {
         let text = String::from_utf8_lossy(&self.nobodys);
         let says_why = |line: &&str| !line.is_empty() && !line.starts_with("coverage: ");
-        let line = self.death.clone().or_else(|| text.lines().map(str::trim).find(says_why).map(safe));
+        let known = self.death.as_ref().or(self.failed_again.as_ref()).cloned();
+        let line = known.or_else(|| text.lines().map(str::trim).find(says_why).map(safe));
         line.map(|line| format!(": {line}")).unwrap_or_default()
     }
+}
+
+/// Returns the name in `--- FAIL: TestA (0.00s)`, which Go also prints without `-v`.
+fn failed_in(line: &str) -> Option<&str> {
+    Some(line.strip_prefix("--- FAIL: ")?.split_once(" (")?.0)
 }
 
 fn safe(line: &str) -> String {
