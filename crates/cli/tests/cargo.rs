@@ -299,6 +299,26 @@ fn options_of_ci_scripts_are_taken() {
     assert_eq!(logs.stdout.trim(), "printed by j");
 }
 
+/// Tests that redirect their standard output, as with the crate gag, need `--nocapture`.
+#[test]
+fn nocapture_lets_tests_redirect_output() {
+    let project = Project::new("killers");
+    let redirects = "use std::os::fd::AsRawFd;\n\
+        extern \"C\" { fn dup(fd: i32) -> i32; fn dup2(fd: i32, to: i32) -> i32; }\n\
+        #[test] fn redirects() { let (file, old) = (std::fs::File::create(\"out\").unwrap(), unsafe { dup(1) });\n\
+        unsafe { dup2(file.as_raw_fd(), 1) }; println!(\"mine\"); unsafe { dup2(old, 1) };\n\
+        assert_eq!(std::fs::read(\"out\").unwrap(), b\"mine\\n\"); println!(\"said by it\") }\n";
+    let fails = "#[test] fn fails() { println!(\"before\"); panic!(\"the reason\") }\n";
+    project.sandbox.write("tests/one.rs", redirects);
+    project.run(&["--slots", "2", "--", "--test", "one", "--", "--nocapture"]).exits(0).says("said by it");
+    project.sandbox.write("tests/two.rs", format!("{redirects}{fails}"));
+    let done = project.run(&["--", "--test", "two", "--", "--nocapture", "--test-threads=1"]).exits(1);
+    done.says("2 selected = 1 passed + 1 failed").says("failed: the reason").says("before");
+    assert_eq!(project.ends()["killers::two fails"].outcomes, ["failed"]);
+    let logs = project.sandbox.run_args(["logs", "last", "killers::two redirects"]).exits(0);
+    assert_eq!(logs.stdout.trim(), "said by it");
+}
+
 #[test]
 fn hanging_test_is_stopped_alone() {
     let project = Project::new("killers");

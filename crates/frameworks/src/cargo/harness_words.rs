@@ -6,8 +6,9 @@ const WITH_VALUE: [&str; 7] = ["--skip", "--test-threads", "--shuffle-seed", "--
 const DISPLAY: [&str; 4] = ["-q", "--quiet", "--format", "--color"];
 /// Options that select ignored tests. A program also needs them when it runs a single test.
 const IGNORED: [&str; 2] = ["--ignored", "--include-ignored"];
-/// Options that show the output of passing tests.
-const SHOWING: [&str; 3] = ["--nocapture", "--no-capture", "--show-output"];
+/// Options that let tests print directly.
+const NO_CAPTURE: [&str; 2] = ["--nocapture", "--no-capture"];
+const SHOW_OUTPUT: &str = "--show-output";
 const THREADS: &str = "--test-threads";
 
 /// Returns true if the next word is the value of this one.
@@ -39,6 +40,8 @@ pub struct Words {
     pub threads: Option<String>,
     /// True if the output of passing tests is wanted.
     pub shows_output: bool,
+    /// True if the harness must not capture the output of tests.
+    pub no_capture: bool,
     /// Other arguments for running the tests.
     pub others: Vec<String>,
 }
@@ -56,7 +59,8 @@ impl Words {
             match option {
                 THREADS => words.threads = own.or_else(|| next.map(String::as_str)).map(str::to_owned),
                 _ if DISPLAY.contains(&option) => {}
-                _ if SHOWING.contains(&option) => words.shows_output = true,
+                SHOW_OUTPUT => words.shows_output = true,
+                _ if NO_CAPTURE.contains(&option) => (words.shows_output, words.no_capture) = (true, true),
                 _ if IGNORED.contains(&option) => words.ignored.push(word.clone()),
                 "--skip" | "--exact" => words.selecting.extend(whole()),
                 _ if word.starts_with('-') => words.others.extend(whole()),

@@ -330,6 +330,10 @@ impl<'a> BatchProcess<'a> {
         if ended.is_empty() {
             return Ok(0);
         }
+        if self.call.uncaptured {
+            let all = [&failed[..], &passed].concat();
+            return sections::split_uncaptured(runner.printed.part(from, until)?, &all).map(|()| failed.len());
+        }
         let wanted = Wanted { failed: &failed, passed: &passed, in_turn: !self.flight.is_parallel() };
         sections::split(runner.printed.part(from, until)?, wanted)
     }

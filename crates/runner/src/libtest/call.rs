@@ -31,6 +31,8 @@ pub(super) struct Call {
     pub(super) threads: usize,
     /// True if the output of passing tests is wanted.
     pub(super) shows_output: bool,
+    /// True if the tests print directly, one after another.
+    pub(super) uncaptured: bool,
     /// True if the process runs all tests that cargo would run.
     pub(super) all: bool,
 }
@@ -47,6 +49,7 @@ impl Call {
         let (nocapture, threads) =
             (variable(NOCAPTURE_VARIABLE).filter(|value| value != "0"), variable(THREADS_VARIABLE));
         let shows_output = scope != Scope::Alone && (words.shows_output || nocapture.is_some());
+        let no_capture = words.no_capture || nocapture.is_some();
         if nocapture.is_some() {
             program.env.push((NOCAPTURE_VARIABLE.to_owned(), "0".to_owned()));
         }
@@ -57,6 +60,7 @@ impl Call {
         }
         args.extend(words.others);
         args.extend(["--logfile".to_owned(), log.to_string_lossy().into_owned()]);
+        let scope = if no_capture && scope != Scope::Alone && names.len() == 1 { Scope::InTurn } else { scope };
         let threads = match scope {
             Scope::Alone => {
                 // With one thread the harness prints the test's name before the test runs, in the middle of its output.
@@ -77,10 +81,12 @@ impl Call {
                 said.unwrap_or(slots)
             }
         };
+        // The output of tests that run side by side can only be told apart if it is captured.
+        let uncaptured = shows_output && no_capture && threads == 1;
         if shows_output {
-            args.push("--show-output".to_owned());
+            args.push(if uncaptured { "--nocapture" } else { "--show-output" }.to_owned());
         }
-        Self { program, args, threads, shows_output, all }
+        Self { program, args, threads, shows_output, uncaptured, all }
     }
 }
 
@@ -117,8 +123,11 @@ mod tests {
     }
 
     #[test]
-    fn output_to_be_shown_is_captured_too() {
-        let shown = call(&["--nocapture"], &[], &["a"], TOGETHER);
+    fn output_is_captured_only_side_by_side() {
+        let direct = call(&["--nocapture", "--test-threads=1"], &[], &["a", "b"], TOGETHER);
+        assert!(direct.uncaptured && direct.args.ends_with(&["--nocapture".to_owned()]));
+        assert!(!call(&["--show-output"], &[], &["a"], TOGETHER).uncaptured);
+        let shown = call(&["--nocapture"], &[], &["a", "b"], TOGETHER);
         assert!(shown.shows_output && shown.args.ends_with(&["--show-output".to_owned()]));
         assert!(!shown.args.contains(&"--nocapture".to_owned()));
         let shown = call(&[], &[("RUST_TEST_NOCAPTURE", "1")], &["a"], TOGETHER);

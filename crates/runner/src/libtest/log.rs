@@ -117,9 +117,10 @@ impl Drop for Log {
 
 fn parse(bytes: &[u8], pending: &BTreeSet<String>) -> Option<Entry> {
     let text = String::from_utf8_lossy(bytes);
+    let text = without_time(&text);
     // A name contains no space, unless another kind of harness allows it.
     let name = text.rsplit_once(' ').map(|(_, name)| name).filter(|name| pending.contains(*name));
-    let name = name.or_else(|| pending.iter().map(String::as_str).find(|name| ends_with_word(&text, name)))?;
+    let name = name.or_else(|| pending.iter().map(String::as_str).find(|name| ends_with_word(text, name)))?;
     let said = text[..text.len() - name.len()].trim_end();
     let (word, why) = said.split_once(':').unwrap_or((said, ""));
     let word = match word.trim() {
@@ -128,6 +129,12 @@ fn parse(bytes: &[u8], pending: &BTreeSet<String>) -> Option<Entry> {
         _ => Word::Failed,
     };
     Some(Entry { name: name.to_owned(), word, why: why.trim().to_owned() })
+}
+
+/// Removes the end ` <0.001s>` that `--report-time` adds.
+fn without_time(text: &str) -> &str {
+    let parts = text.strip_suffix("s>").and_then(|text| text.rsplit_once(" <"));
+    parts.filter(|(_, seconds)| seconds.parse::<f64>().is_ok()).map_or(text, |(before, _)| before)
 }
 
 fn ends_with_word(text: &str, name: &str) -> bool {
@@ -170,6 +177,12 @@ mod tests {
         let read = entries("failed: expected a panic\nwith `x` a::b\nok d\n");
         assert_eq!(read[0], ("a::b".into(), Word::Failed, "expected a panic\nwith `x`".into()));
         assert_eq!(read[1].0, "d");
+    }
+
+    #[test]
+    fn reported_times_are_no_part_of_names() {
+        let read = entries("ok a::b <0.001s>\nfailed (time limit exceeded) d <12.500s>\n");
+        assert_eq!(read, [("a::b".into(), Word::Ok, String::new()), ("d".into(), Word::Failed, String::new())]);
     }
 
     #[test]

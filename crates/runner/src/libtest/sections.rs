@@ -96,6 +96,35 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
     }
 }
 
+/// Does the same as [`split`] for tests that ran one after another without capture. The harness prints no sections then.
+pub(super) fn split_uncaptured<'a>(from: impl Read, tests: &[(&'a str, &'a Path)]) -> io::Result<()> {
+    let mut from = BufReader::with_capacity(READ_BYTES, from);
+    let mut outputs = Outputs { paths: tests.iter().copied().collect(), open: None };
+    let (mut part, mut line, mut is_over) = (Part::Nobody, Vec::new(), false);
+    loop {
+        line.clear();
+        let whole = read_line(&mut from, &mut line)?;
+        if line.is_empty() {
+            return outputs.close();
+        }
+        let mut rest = &line[..];
+        if let Some((name, behind)) = begun(&line, tests) {
+            (part, rest) = (name.map_or(Part::Nobody, Part::Raw), behind);
+        } else if is_over && (line.trim_ascii() == FAILURES || line.starts_with(b"test result: ")) {
+            part = Part::Over;
+        }
+        is_over = is_verdict(rest);
+        if let Part::Raw(name) = part
+            && !is_over
+        {
+            outputs.add(name, rest)?;
+        }
+        if !whole {
+            copy_rest_of_line(&mut from, &part, &mut outputs)?;
+        }
+    }
+}
+
 /// Returns the output that bypassed the capture while several tests ran: everything except the harness's own lines.
 pub(super) fn past_capture(printed: &[u8]) -> Vec<u8> {
     let (mut kept, mut before) = (Vec::new(), &b"-"[..]);
@@ -133,12 +162,12 @@ fn find(bytes: &[u8], part: &[u8]) -> Option<usize> {
     bytes.windows(part.len()).position(|window| window == part)
 }
 
-/// Parses `test NAME ... `. Returns the name if it is one of the failed tests, and the text after it.
-fn begun<'a, 'b>(line: &'b [u8], failed: &[(&'a str, &Path)]) -> Option<(Option<&'a str>, &'b [u8])> {
+/// Parses `test NAME ... `. Returns the name if it is one of these tests, and the text after it.
+fn begun<'a, 'b>(line: &'b [u8], tests: &[(&'a str, &Path)]) -> Option<(Option<&'a str>, &'b [u8])> {
     let line = line.strip_prefix(b"test ")?;
     let at = line.windows(5).position(|window| window == b" ... ")?;
     let said = line[..at].strip_suffix(b" - should panic").unwrap_or(&line[..at]);
-    let name = failed.iter().map(|(name, _)| *name).find(|name| name.as_bytes() == said);
+    let name = tests.iter().map(|(name, _)| *name).find(|name| name.as_bytes() == said);
     Some((name, &line[at + 5..]))
 }
 
