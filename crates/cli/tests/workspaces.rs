@@ -231,13 +231,19 @@ fn cargo_programs_get_fitting_workers() {
     rig.write(".gitignore", "/target\n");
     rig.write("src/main.rs", "fn main() { println!(\"started\"); }\n");
     rig.write(
+        "build.rs",
+        "fn main() { std::fs::write(std::env::var(\"OUT_DIR\").unwrap() + \"/two\", \"2\").unwrap() }",
+    );
+    rig.write(
         "src/lib.rs",
-        "/// Two.\n///\n/// ```\n/// assert_eq!(sent::two(), 2);\n/// ```\npub fn two() -> u32 { 2 }\n",
+        "/// Two.\n///\n/// ```\n/// assert_eq!(sent::two(), 2);\n/// ```\n\
+         pub fn two() -> u32 { include!(concat!(env!(\"OUT_DIR\"), \"/two\")) }\n",
     );
     rig.write("data.txt", "data\n");
     rig.write(
         "tests/all.rs",
         "#[test]\nfn reads() { assert_eq!(std::fs::read_to_string(\"data.txt\").unwrap(), \"data\\n\"); }\n\
+         #[test]\nfn has_scratch() { std::fs::write(\"target/tmp/file\", \"\").unwrap(); }\n\
          #[test]\nfn is_elsewhere() { assert!(std::env::current_dir().unwrap().ends_with(\"project\")); \
          assert!(std::env::current_exe().unwrap().to_str().unwrap().contains(\"workspaces/trees\")); }\n",
     );
@@ -255,7 +261,7 @@ fn cargo_programs_get_fitting_workers() {
     let needs = format!("worker w0: needs arch={}, has arch=other", std::env::consts::ARCH);
     run.until_stdout(|text| text.contains("no connected worker can ever run") && text.contains(&needs));
     let _fitting = rig.nodes.worker(&rig.sandbox, "w1", "--slots 2");
-    run.wait().exits(0).says("3 selected = 3 passed").says("workspace: ");
+    run.wait().exits(0).says("4 selected = 4 passed").says("workspace: ");
 }
 
 #[test]
@@ -278,13 +284,18 @@ fn go_programs_are_sent_with_files() {
          func TestIsElsewhere(t *testing.T) {\n\tif at, _ := os.Getwd(); \
          !strings.Contains(at, \"workspaces/trees\") || !strings.HasSuffix(at, \"/store\") { t.Fatal(at) }\n}\n",
     );
+    rig.write(
+        "main/main_test.go",
+        "package main\n\nimport (\"os\"; \"strings\"; \"testing\")\n\n\
+         func TestMain(*testing.M) { if !strings.Contains(os.Args[0], \"workspaces/trees\") { panic(os.Args[0]) } }\n",
+    );
     let line = rig.nodes.line("run");
     let mut command = rig.sandbox.muster(line.split(' '));
     // All tests share this cache, so the standard library is built only once.
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("go-cache");
     command.env("GOCACHE", cache).env("GOPROXY", "off").env("GOTOOLCHAIN", "local").env("GOPATH", "/nonexistent");
     command.current_dir(rig.project());
-    rig.sandbox.start_command("run", command).wait().exits(0).says("2 selected = 2 passed").says("workspace: ");
+    rig.sandbox.start_command("run", command).wait().exits(0).says("3 selected = 3 passed").says("workspace: ");
 }
 
 #[test]

@@ -34,6 +34,8 @@ pub(crate) struct Selected {
     pub(crate) more: Option<Growing>,
     /// Programs that were built.
     pub(crate) built: Vec<PathBuf>,
+    /// Other results of the build that workers need.
+    pub(crate) needed: Vec<PathBuf>,
 }
 
 /// Lists the tasks that the arguments select. Also returns a description for listings, such as `--cmds jobs.txt`.

@@ -5,7 +5,7 @@ use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use muster_proto::blob::BlobDigest;
 use muster_proto::limits::{
@@ -48,6 +48,7 @@ struct Found {
 /// Fails with exit code 5 and names the file that cannot be read, or the limit that is exceeded.
 pub(super) fn take(root: &Path, data: &Path, extra: &[PathBuf]) -> Result<Snapshot, Failure> {
     let mut roots = vec![root.to_owned()];
+    let extra: &[PathBuf] = &extra.iter().map(|path| without_dots(path)).collect::<Vec<_>>();
     let mut all: BTreeMap<(usize, PathBuf), PathBuf> =
         list::files(root, data)?.into_iter().map(|below| ((0, below.clone()), root.join(below))).collect();
     roots.extend(roots_outside(root, extra));
@@ -86,12 +87,30 @@ pub(super) fn take(root: &Path, data: &Path, extra: &[PathBuf]) -> Result<Snapsh
     Ok(Snapshot { digest, manifest, contents, files, bytes })
 }
 
-/// Returns the directories of files outside the project. None of these directories contains another.
+/// Resolves `..`, which cargo leaves in paths if it is told to build in `../target`.
+fn without_dots(path: &Path) -> PathBuf {
+    let mut plain = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::ParentDir => _ = plain.pop(),
+            _ => plain.push(part),
+        }
+    }
+    plain
+}
+
+/// Returns the directories of files outside the project. None of these directories contains another. They come from one
+/// build, so one directory usually has them all. Workspaces have few trees, and Go has a directory for each package.
 fn roots_outside(root: &Path, extra: &[PathBuf]) -> Vec<PathBuf> {
     let mut roots: Vec<PathBuf> = Vec::new();
     let outside = extra.iter().filter(|path| !path.starts_with(root));
     let mut parents: Vec<&Path> = outside.filter_map(|path| path.parent()).collect();
     parents.sort();
+    let has_all = |dir: &&Path| parents.iter().all(|parent| parent.starts_with(dir));
+    let common = parents.first().and_then(|first| first.ancestors().find(has_all));
+    if let Some(common) = common.filter(|common| !root.starts_with(common)) {
+        return vec![common.to_owned()];
+    }
     for parent in parents {
         if !roots.iter().any(|root| parent.starts_with(root)) {
             roots.push(parent.to_owned());
@@ -213,13 +232,22 @@ mod tests {
     }
 
     #[test]
+    fn programs_of_many_packages_share_a_tree() {
+        let program = |number| PathBuf::from(format!("/state/go/7/go-build.{number}/a.test"));
+        let extra: Vec<PathBuf> = (0..100).map(program).collect();
+        assert_eq!(roots_outside(Path::new("/home/p"), &extra), [Path::new("/state/go/7")]);
+        let apart = ["/home/a/x", "/home/b/x"].map(PathBuf::from);
+        assert_eq!(roots_outside(Path::new("/home/p"), &apart), ["/home/a", "/home/b"].map(Path::new));
+    }
+
+    #[test]
     fn outside_files_get_their_own_trees() {
         let dir = tempfile::tempdir().expect("a directory");
         let (root, out) = (dir.path().join("p"), dir.path().join("target/debug"));
         fs::create_dir_all(root.join("target")).expect("writable");
         fs::create_dir_all(out.join("deps")).expect("writable");
         fs::write(root.join(".gitignore"), "/target\n").expect("writable");
-        let extra = [root.join("target/t"), out.join("bin"), out.join("deps/test")];
+        let extra = [root.join("target/t"), out.join("bin"), root.join("../target/debug/deps/test")];
         extra.iter().for_each(|path| fs::write(path, path.as_os_str().as_bytes()).expect("writable"));
         let taken = take(&root, &dir.path().join("data"), &extra).expect("taken");
         let workspace = workspace::decode(&taken.manifest).expect("a workspace");

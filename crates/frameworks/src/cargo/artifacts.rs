@@ -76,6 +76,13 @@ pub fn built(line: &str) -> Option<String> {
     message.executable.filter(|_| message.reason == "compiler-artifact")
 }
 
+/// Returns the libraries that programs may load while they run, if this line is about any.
+pub fn loadable(line: &str) -> Vec<String> {
+    let is_loadable = |target: &Target| target.kind.iter().any(|kind| kind.ends_with("dylib"));
+    let message = serde_json::from_str(line).ok().filter(|message: &Message| message.target.iter().any(is_loadable));
+    message.into_iter().flat_map(|message| message.filenames).filter(|name| name.ends_with(".so")).collect()
+}
+
 /// Returns the libraries that were built according to this line. Documentation tests need them.
 pub fn libraries(line: &str) -> Vec<String> {
     let message = serde_json::from_str(line).ok().filter(|message: &Message| message.reason == "compiler-artifact");
@@ -121,6 +128,9 @@ mod tests {
         assert_eq!(built("running 3 tests"), None);
         let library = line.replace(r#"["/t/test_buf-1"]"#, r#"["/t/libbytes-1.rlib","/t/libbytes-1.rmeta"]"#);
         assert_eq!((libraries(&library), libraries(line).len()), (vec!["/t/libbytes-1.rlib".to_owned()], 0));
+        let shared = library.replace(".rmeta", ".so");
+        assert_eq!(loadable(&shared.replace(r#"["test"]"#, r#"["cdylib","rlib"]"#)), ["/t/libbytes-1.so"]);
+        assert!(loadable(&shared.replace(r#"["test"]"#, r#"["proc-macro"]"#)).is_empty());
     }
 
     #[test]

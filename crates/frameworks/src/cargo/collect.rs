@@ -24,6 +24,8 @@ use crate::programs::{Listing, Test, Whole, program_name, variable, whole_group}
 /// Options of rustdoc: the program that starts the tests, and an argument for that program.
 const RUNTOOL: &str = "--test-runtool";
 const RUNTOOL_ARG: &str = "--test-runtool-arg";
+/// Options with which rustdoc writes its errors as JSON, for cargo to read.
+const FOR_CARGO: [&str; 2] = ["--error-format", "--json"];
 /// Name of the link to this program. It contains no space.
 const RUNNER: &str = "runner";
 /// Variables that muster sets to record the starts, besides those for runners.
@@ -200,7 +202,7 @@ fn run(mut command: Command, tell: &mut dyn FnMut(&[u8])) -> Result<Built, Cargo
             Line::Message(line) => {
                 let line = String::from_utf8_lossy(&line);
                 artifacts.extend(artifacts::read(&line));
-                built.extend(artifacts::built(&line).map(PathBuf::from));
+                built.extend(artifacts::built(&line).into_iter().chain(artifacts::loadable(&line)).map(PathBuf::from));
                 libraries.extend(artifacts::libraries(&line).into_iter().map(PathBuf::from));
             }
             Line::ForPeople(line) if is_of_interest(&line) => tell(&line),
@@ -335,14 +337,14 @@ impl Assembly<'_> {
     }
 
     /// Returns the documentation tests of a package, which rustdoc builds and runs by itself. Options that make rustdoc
-    /// run them through muster are replaced by the user's own runner, if there is one.
+    /// run them through muster are replaced by the user's own runner, if there is one. Its messages are for people.
     fn doc_tests(&self, start: &Start) -> Whole {
         let rustdoc = std::env::var("RUSTDOC").unwrap_or_else(|_| RUSTDOC.to_owned());
         let mut argv = vec![rustdoc];
         let mut words = start.args.iter();
         while let Some(word) = words.next() {
             let (option, is_whole) = word.split_once('=').map_or((word.as_str(), false), |(option, _)| (option, true));
-            if option != RUNTOOL && option != RUNTOOL_ARG {
+            if ![RUNTOOL, RUNTOOL_ARG].contains(&option) && !FOR_CARGO.contains(&option) {
                 argv.push(word.clone());
                 continue;
             }
@@ -374,9 +376,10 @@ mod tests {
     #[test]
     fn doc_tests_run_as_one_command() {
         let args = ["--test", "src/lib.rs", "--test-runtool", "/m", "--test-runtool-arg", "capture", "--edition=2021"];
+        let args = args.into_iter().chain(["--error-format", "json", "--json=diagnostic-short"]);
         let start = Start {
             program: None,
-            args: args.map(str::to_owned).into(),
+            args: args.map(str::to_owned).collect(),
             cwd: "/w".into(),
             env: vec![("CARGO_PKG_NAME".into(), "p".into()), ("CARGO_PKG_X".into(), "new".into())],
         };

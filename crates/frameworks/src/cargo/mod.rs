@@ -13,6 +13,7 @@ pub mod detect;
 pub mod harness_words;
 mod listing;
 mod manifest;
+pub mod needed;
 mod user_runner;
 
 pub use collect::{CargoError, Request, collect};

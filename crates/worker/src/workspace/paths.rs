@@ -19,7 +19,8 @@ impl Paths {
     }
 
     /// Maps the paths in a text, such as an argument or a variable. A path counts if it stands by itself or continues
-    /// below the directory, as in `--root=/home/a/p/x` and `/home/a/p/bin:/usr/bin`. It does not count in `/home/a/p2`.
+    /// below the directory, as in `--root=/home/a/p/x` and `/home/a/p/bin:/usr/bin`. It does not count in `/home/a/p2`
+    /// or `/home/a/p/../target`.
     pub(crate) fn text(&self, text: &[u8]) -> Vec<u8> {
         let mut mapped = Vec::with_capacity(text.len());
         let mut at = 0;
@@ -28,7 +29,7 @@ impl Paths {
             let here = &text[at..];
             let found = self.moved.iter().find(|(from, _)| {
                 let ends = || here.get(from.len()).is_none_or(|next| *next == b'/' || !is_of_path(*next));
-                begins && here.starts_with(from) && ends()
+                begins && here.starts_with(from) && ends() && !here[from.len()..].starts_with(b"/../")
             });
             match found {
                 Some((from, to)) => {
@@ -115,6 +116,7 @@ mod tests {
             ("cd '/home/a/p' && ls", "cd '/w/1' && ls"),
             ("/home/a/p/target/debug/x", "/w/2/debug/x"),
             ("/home/a/p2", "/home/a/p2"),
+            ("/home/a/p/../target", "/home/a/p/../target"),
             ("/home/a/p.bak/x", "/home/a/p.bak/x"),
             ("/mnt/home/a/p", "/mnt/home/a/p"),
             ("/home/a", "/home/a"),

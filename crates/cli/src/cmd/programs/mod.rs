@@ -7,11 +7,12 @@ mod go;
 pub(super) mod growing;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use muster_frameworks::cargo::needed;
 use muster_frameworks::programs::{self, Listing};
 use muster_frameworks::{BATCH_PLUGIN, Framework, described};
 use muster_proto::Bytes;
@@ -127,7 +128,7 @@ async fn select(
         let tasks = growing.first().await?.ok_or_else(|| nothing_in(&asked))?;
         let headline = format!("{} · tests run as soon as their package is built", asked.framework);
         let runner = Some(runner(&asked, vec![program]));
-        return Ok(Selected { tasks, headline, runner, more: Some(growing), built: Vec::new() });
+        return Ok(Selected { tasks, headline, runner, more: Some(growing), ..Selected::default() });
     }
     let (cwd, of_task) = (cwd.to_owned(), asked.clone());
     let listed = tokio::task::spawn_blocking(move || list(&cwd, &of_task)).await;
@@ -141,7 +142,7 @@ async fn select(
     }
     let headline = headline(&asked.framework, &listing, began.elapsed().as_secs_f64());
     let runner = Some(runner(&asked, listing.programs));
-    Ok(Selected { tasks, headline, runner, more: None, built: listing.built })
+    Ok(Selected { tasks, headline, runner, built: listing.built, ..Selected::default() })
 }
 
 /// Same as [`select`], but returns all tests at once.
@@ -171,13 +172,20 @@ async fn select_all(
 async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Invocation) -> Result<Selected, Failure> {
     let mut selected = select_all(place, cwd, asked, None).await?;
     let Some(runner) = &mut selected.runner else { return Ok(selected) };
+    let commands = || selected.tasks.iter().filter_map(|task| task.command.as_ref());
+    let env = runner.programs.iter().flat_map(|program| &program.env);
+    let env = env.map(|variable| (variable.key.as_bytes(), variable.value.as_bytes()));
+    let env =
+        env.chain(commands().flat_map(|whole| &whole.env).map(|variable| (&variable.key[..], &variable.value[..])));
+    selected.needed = needed::files(&selected.built, env).map_err(|error| failed(&error))?;
     let stand_in = |program: &TestProgram| program.dialect == described::DIALECT;
     let Some(at) = runner.programs.iter().position(stand_in) else { return Ok(selected) };
     let TestProgram { argv, alone, together, .. } = runner.programs.remove(at);
     for dir in argv.iter().map(Path::new) {
         let all = described::all(dir).map_err(|error| failed(&format!("{}: {error}", dir.display())))?;
         let built = all.iter().filter_map(|program| program.argv.first().map(PathBuf::from));
-        selected.built.extend(built.filter(|path| path.starts_with(dir)));
+        let wholes = commands().filter_map(|whole| whole.argv.first()).map(|word| OsStr::from_bytes(word).into());
+        selected.built.extend(built.chain(wholes).filter(|path| path.starts_with(dir)));
         runner.programs.extend(all.into_iter().map(|program| TestProgram { alone, together, ..program }));
     }
     Ok(selected)
