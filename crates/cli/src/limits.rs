@@ -287,6 +287,8 @@ const _: () = assert!(CLUSTER_ASK_MAX.as_millis() < CLUSTER_UP_MAX.as_millis());
 pub(crate) const WORKSPACE_READ_BYTES: usize = 256 << 10;
 /// Threads that read the files of a workspace.
 pub(crate) const WORKSPACE_READERS_MAX: usize = 8;
+/// Files that a notice about the workspace names.
+pub(crate) const WORKSPACE_NAMED_MAX: usize = 5;
 /// Largest total size of the files in one request, except for a request with a single file. A majority must store each
 /// request in time.
 pub(crate) const WORKSPACE_SEND_BYTES: u64 = 256 << 20;

@@ -224,6 +224,27 @@ fn remote_pytest_names_are_kept() {
 }
 
 #[test]
+fn ignored_files_are_sent_or_named() {
+    let Some(python) = support::python::python() else { return };
+    let rig = Rig::new(1, 1);
+    rig.write(".gitignore", "_version.py\n*.egg-info\nlocal.py\n.venv\n");
+    rig.write("conftest.py", "");
+    rig.write("package/__init__.py", "from ._version import VERSION\n");
+    rig.write("package/_version.py", "VERSION = '1'\n");
+    rig.write("package.egg-info/PKG-INFO", "Metadata-Version: 2.1\nName: package\nVersion: 1\n");
+    rig.write("local.py", "");
+    rig.write(".venv/bin/python", &format!("#!/bin/sh\nexec {} \"$@\"\n", python.display()));
+    fs::set_permissions(rig.project().join(".venv/bin/python"), fs::Permissions::from_mode(0o755)).expect("ours");
+    let test = "import importlib.metadata, package, local\n\
+                def test_a(): assert importlib.metadata.version('package') == package.VERSION\n";
+    rig.write("test_a.py", test);
+    let done = rig.run("run --infra-retries 0").exits(3);
+    done.says("the suite imports it: local.py;").says("ModuleNotFoundError: No module named 'local'");
+    rig.write("muster.toml", "[workspace]\ninclude = ['local.py']\n");
+    rig.run("run").exits(0).says("1 selected = 1 passed");
+}
+
+#[test]
 fn cargo_programs_get_fitting_workers() {
     let rig = Rig::new(1, 0);
     let _other = rig.nodes.worker(&rig.sandbox, "w0", "--slots 2 --label arch=other");

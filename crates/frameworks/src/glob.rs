@@ -94,7 +94,11 @@ pub(crate) fn first_match(base: &Path, pattern: &str) -> Result<Option<PathBuf>,
     search.walk().take(DETECT_ENTRIES_MAX).find_map(|entry| search.matching(entry).transpose()).transpose()
 }
 
-fn matches(base: &Path, pattern: &str) -> Result<Vec<PathBuf>, ListError> {
+/// Returns the files that match, relative to `base`.
+///
+/// # Errors
+/// [`ListError`]: nothing matches, the pattern is wrong, a directory cannot be read.
+pub fn matches(base: &Path, pattern: &str) -> Result<Vec<PathBuf>, ListError> {
     // A shell completes the name of a file with brackets without escaping for a glob.
     if base.join(pattern).is_file() {
         return Ok(vec![PathBuf::from(pattern.trim_start_matches("./"))]);

@@ -14,7 +14,7 @@ mod command_task;
 pub mod config;
 pub mod described;
 pub mod error;
-mod glob;
+pub mod glob;
 pub mod go;
 mod json_lines;
 pub mod limits;

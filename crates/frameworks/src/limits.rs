@@ -101,6 +101,10 @@ pub const JUNIT_BYTES_MAX: usize = 64 << 20;
 /// Most elements, texts and comments of a JUnit file.
 pub const JUNIT_NODES_MAX: u32 = 4_000_000;
 
+/// End of pytest's output in which the reason for a failed load is searched.
+pub const LOAD_ERROR_TAIL_BYTES: u64 = 64 << 10;
+/// Length of that reason. It is part of the message of each test.
+pub const LOAD_ERROR_BYTES_MAX: usize = 300;
 /// Files that decide whether the preparation of a workspace must run again.
 pub const WORKSPACE_KEY_FILES_MAX: usize = 64;
 

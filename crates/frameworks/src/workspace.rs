@@ -1,6 +1,6 @@
 //! The table `[workspace]` in `muster.toml`, about the files of a project on other machines.
 
-use std::path::Path;
+use std::path::{Component, Path};
 
 use muster_input::{Document, FileError};
 
@@ -15,6 +15,8 @@ pub struct Config {
     /// Files that determine the result of the command. It runs again only if one of them changes. If the list is empty,
     /// all files count.
     pub key: Vec<String>,
+    /// Files, directories and globs that are sent even if git ignores them.
+    pub include: Vec<String>,
 }
 
 /// Reads the settings from a `muster.toml`; there are none if it does not exist.
@@ -27,7 +29,7 @@ pub fn read(path: &Path) -> Result<Config, FileError> {
 
 fn of(file: &Document) -> Result<Config, FileError> {
     let Some(section) = file.section()?.table("workspace")? else { return Ok(Config::default()) };
-    section.only(&["key", "prepare"])?;
+    section.only(&["include", "key", "prepare"])?;
     let prepare = section.text("prepare")?.map(|command| command.into_owned());
     if prepare.as_ref().is_some_and(|command| command.trim().is_empty() || command.contains('\0')) {
         return Err(section.wrong("prepare", "is not a command"));
@@ -39,7 +41,12 @@ fn of(file: &Document) -> Result<Config, FileError> {
     if !key.is_empty() && prepare.is_none() {
         return Err(section.wrong_key("key", "requires `prepare`"));
     }
-    Ok(Config { prepare, key })
+    let include = section.texts("include")?.unwrap_or_default();
+    let is_inside = |part: Component<'_>| matches!(part, Component::Normal(_) | Component::CurDir);
+    if include.iter().any(|pattern| pattern.is_empty() || !Path::new(pattern).components().all(is_inside)) {
+        return Err(section.wrong("include", "must name files below the project's root"));
+    }
+    Ok(Config { prepare, key, include })
 }
 
 #[cfg(test)]
@@ -51,7 +58,7 @@ mod tests {
         let path = Path::new("/p/muster.toml");
         let read = |text: &str| config::parse(path, text).and_then(|file| of(&file)).map_err(|error| error.to_string());
         assert_eq!(read("[adapters.x]\n"), Ok(Config::default()));
-        let config = Config { prepare: Some("pip install".into()), key: vec!["a.txt".into()] };
+        let config = Config { prepare: Some("pip install".into()), key: vec!["a.txt".into()], include: Vec::new() };
         assert_eq!(read("[workspace]\nprepare = \"pip install\"\nkey = [\"a.txt\"]\n"), Ok(config));
         for wrong in [
             "workspace = 1",

@@ -1,7 +1,6 @@
 //! A run between its command line and its submission.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
 use bytes::Bytes;
 use muster_proto::v1::{OpenRun, RunOptions, RunSummary, TaskSpec};
@@ -14,7 +13,7 @@ use crate::exit_code::Failure;
 use crate::host::files::HostFile;
 use crate::host::private_env;
 use crate::out;
-use crate::workspace::Plan;
+use crate::workspace::{Extra, Plan};
 
 /// The tasks that a command wants, of those that the framework lists.
 pub(super) enum Goal {
@@ -97,12 +96,12 @@ impl<'a> Draft<'a> {
         self.plan.as_ref().is_some_and(Plan::sends)
     }
 
-    /// Makes the project's files and these programs available to workers, unless that is done.
-    pub(super) async fn send_files(&mut self, built: Vec<PathBuf>) -> Result<(), Failure> {
+    /// Makes the project's files and these others available to workers, unless that is done.
+    pub(super) async fn send_files(&mut self, extra: Extra) -> Result<(), Failure> {
         let following = self.follow.as_ref().map(|follow| &*follow.session);
         let session = self.pending.as_ref().map(PendingSession::session).or(following);
         let Some((plan, session)) = self.plan.take().zip(session) else { return Ok(()) };
-        plan.carry_out(session, self.open.options.get_or_insert_default(), built).await
+        plan.carry_out(session, self.open.options.get_or_insert_default(), extra).await
     }
 
     /// Encrypts the environment of a new local run. A cluster has its own key.

@@ -59,10 +59,10 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
         selected.tasks.extend(growing.rest().await?);
     }
     choose(draft, &source, &mut selected, &mut rules).await?;
-    let Selected { mut tasks, mut headline, more, built, needed, .. } = selected;
+    let Selected { mut tasks, mut headline, more, built, needed, imported, .. } = selected;
     match existing {
         None => {
-            draft.send_files([built, needed].concat()).await?;
+            draft.send_files(workspace::Extra { built: [built, needed].concat(), imported }).await?;
             draft.conceal_environment().await?;
         }
         Some((mut reader, run)) => {

@@ -36,6 +36,8 @@ pub(crate) struct Selected {
     pub(crate) built: Vec<PathBuf>,
     /// Other results of the build that workers need.
     pub(crate) needed: Vec<PathBuf>,
+    /// Files that were loaded when the tests were listed.
+    pub(crate) imported: Vec<PathBuf>,
 }
 
 /// Lists the tasks that the arguments select. Also returns a description for listings, such as `--cmds jobs.txt`.

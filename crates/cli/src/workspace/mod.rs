@@ -2,6 +2,7 @@
 //! cluster does not have yet.
 
 mod git;
+mod ignored;
 mod list;
 pub(crate) mod needs;
 mod prepare;
@@ -19,6 +20,15 @@ use muster_proto::v1::{GitSource, RunOptions, WorkspaceSpec};
 use crate::args::workspace::{How, WorkspaceArgs};
 use crate::exit_code::Failure;
 use crate::host::{ProjectDir, Session};
+
+/// Files that tests need, although they may not be among those of the project.
+#[derive(Debug, Default)]
+pub(crate) struct Extra {
+    /// Results of the build. They are always sent.
+    pub(crate) built: Vec<PathBuf>,
+    /// Files that the suite has loaded. They may hold secrets, so only some kinds are sent if git ignores them.
+    pub(crate) imported: Vec<PathBuf>,
+}
 
 /// Way in which a run's files reach the workers, as far as known before its tasks are.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,7 +95,7 @@ impl Plan {
         &self,
         session: &Session,
         options: &mut RunOptions,
-        extra: Vec<PathBuf>,
+        extra: Extra,
     ) -> Result<(), Failure> {
         let root = self.root.as_os_str().as_bytes().to_vec();
         let spec = |source, id: &[u8]| -> Result<WorkspaceSpec, Failure> {
@@ -99,9 +109,13 @@ impl Plan {
                 (spec(source, &[])?, format!("workspace: {} on the workers", shown(path)))
             }
             How::Snapshot => {
-                let (at, data) = (self.root.clone(), self.data.clone());
-                let taken = tokio::task::spawn_blocking(move || snapshot::take(&at, &data, &extra)).await;
-                let taken = taken.map_err(|error| Failure::collect(format!("cannot read the files: {error}")))??;
+                let plan = self.clone();
+                let taken = tokio::task::spawn_blocking(move || plan.snapshot(&extra)).await;
+                let (taken, notices) =
+                    taken.map_err(|error| Failure::collect(format!("cannot read the files: {error}")))??;
+                for notice in notices {
+                    session.say(notice).await;
+                }
                 let (digest, taken) = (taken.digest, Arc::new(taken));
                 let sent = upload::send(session, &taken).await?;
                 let line = format!(
@@ -126,6 +140,17 @@ impl Plan {
         options.workspace = Some(workspace);
         session.say(line).await;
         Ok(())
+    }
+
+    /// Reads the files to send. Also returns notices about those that are missing. Blocks the thread.
+    fn snapshot(&self, extra: &Extra) -> Result<(snapshot::Snapshot, Vec<String>), Failure> {
+        let mut listed = list::files(&self.root, &self.data)?;
+        let mut notices = ignored::add_included(&self.root, &mut listed)?;
+        // A preparation makes such files itself, for its own machine.
+        if !self.prepare.has_command() {
+            notices.extend(ignored::add_generated(&self.root, &extra.imported, &mut listed));
+        }
+        Ok((snapshot::take(&self.root, listed, &extra.built)?, notices))
     }
 }
 

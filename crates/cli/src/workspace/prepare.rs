@@ -48,6 +48,11 @@ impl Prepare {
         Self(Config { prepare, ..Config::default() })
     }
 
+    /// Returns true if workers run a command.
+    pub(super) fn has_command(&self) -> bool {
+        self.0.prepare.is_some()
+    }
+
     /// Returns the preparation for a run whose files have the identifier `id`.
     ///
     /// # Errors
@@ -79,7 +84,7 @@ mod tests {
         std::fs::write(dir.path().join("needs.txt"), "one").expect("writable");
         let spec = |key: &[&str], id: &[u8]| {
             let key = key.iter().map(|name| (*name).to_owned()).collect();
-            let prepare = Prepare(Config { prepare: Some("make".into()), key });
+            let prepare = Prepare(Config { prepare: Some("make".into()), key, ..Config::default() });
             prepare.spec(dir.path(), id).expect("readable").expect("there is one").key
         };
         assert_eq!(spec(&[], b"a"), &b"a"[..]);
@@ -87,7 +92,7 @@ mod tests {
         assert_eq!(spec(&["needs.txt"], b"b"), before, "other files do not count");
         std::fs::write(dir.path().join("needs.txt"), "two").expect("writable");
         assert_ne!(spec(&["needs.txt"], b"a"), before);
-        let missing = Prepare(Config { prepare: Some("make".into()), key: vec!["gone".into()] });
+        let missing = Prepare(Config { prepare: Some("make".into()), key: vec!["gone".into()], ..Config::default() });
         assert!(missing.spec(dir.path(), b"a").is_err());
     }
 }

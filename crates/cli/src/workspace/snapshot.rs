@@ -1,6 +1,6 @@
 //! Describes the contents of a project's files as a workspace that anyone can verify.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
@@ -16,7 +16,7 @@ use muster_proto::v1::{WorkspaceEntry, WorkspaceFile, WorkspaceTree};
 use muster_proto::{Message, workspace};
 use sha2::{Digest, Sha256};
 
-use super::{bytes, list, shown};
+use super::{bytes, shown};
 use crate::exit_code::Failure;
 use crate::limits::{WORKSPACE_READ_BYTES, WORKSPACE_READERS_MAX};
 
@@ -42,15 +42,15 @@ struct Found {
     meta: Metadata,
 }
 
-/// Reads all files. Blocks the thread.
+/// Reads the `listed` files, which are relative to `root`, and the `extra` ones. Blocks the thread.
 ///
 /// # Errors
 /// Fails with exit code 5 and names the file that cannot be read, or the limit that is exceeded.
-pub(super) fn take(root: &Path, data: &Path, extra: &[PathBuf]) -> Result<Snapshot, Failure> {
+pub(super) fn take(root: &Path, listed: BTreeSet<PathBuf>, extra: &[PathBuf]) -> Result<Snapshot, Failure> {
     let mut roots = vec![root.to_owned()];
     let extra: &[PathBuf] = &extra.iter().map(|path| without_dots(path)).collect::<Vec<_>>();
     let mut all: BTreeMap<(usize, PathBuf), PathBuf> =
-        list::files(root, data)?.into_iter().map(|below| ((0, below.clone()), root.join(below))).collect();
+        listed.into_iter().map(|below| ((0, below.clone()), root.join(below))).collect();
     roots.extend(roots_outside(root, extra));
     for path in extra {
         // Choose the innermost tree that contains the file.
@@ -209,6 +209,10 @@ fn digest_of(path: &Path) -> io::Result<(BlobDigest, u64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn take(root: &Path, data: &Path, extra: &[PathBuf]) -> Result<Snapshot, Failure> {
+        super::take(root, crate::workspace::list::files(root, data)?, extra)
+    }
 
     #[test]
     fn only_files_change_the_snapshot_id() {

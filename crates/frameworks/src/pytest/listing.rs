@@ -69,6 +69,9 @@ pub struct Header {
     /// Digest of the names, without numbers that may differ each time. Empty if the listing process keeps the suite.
     #[serde(deserialize_with = "or_default")]
     pub shape: String,
+    /// Paths of the suite's own files that were loaded. Empty if the listing process keeps the suite.
+    #[serde(deserialize_with = "or_default")]
+    pub imported: Vec<String>,
 }
 
 /// Options of pytest's own `junitxml` plugin. Options that are not set are empty.

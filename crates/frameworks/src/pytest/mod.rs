@@ -12,6 +12,7 @@ pub mod interpreter;
 mod known;
 pub mod listed;
 pub mod listing;
+mod load_error;
 pub mod names;
 mod plugin;
 pub mod python;
@@ -19,6 +20,7 @@ mod spec;
 mod tasks;
 
 pub use group::GroupBy;
+pub use load_error::load_error;
 pub use plugin::{PLUGIN, install};
 pub use spec::{PLUGIN_ARGUMENT, Suite, expect_shape, expect_test_time, run_in_one_process, runner_spec};
 pub use tasks::tasks;

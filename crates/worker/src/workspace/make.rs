@@ -18,7 +18,7 @@ use muster_proto::workspace;
 use super::fetch::fetch;
 use super::paths::Paths;
 use super::place::Place;
-use super::{SharedWorkspaces, Stop, Trouble, Unmade, git, prepare, tree};
+use super::{SharedWorkspaces, Stop, Trouble, Unmade, git, interpreter, prepare, tree};
 use crate::limits::WORKSPACE_ROUNDS_MAX;
 
 /// The complete files of a run.
@@ -57,7 +57,7 @@ pub(super) async fn make(workspaces: Arc<SharedWorkspaces>, order: &Order) -> Re
         },
         (done, _) => done,
     };
-    match done {
+    match done.and_then(|()| Ok(interpreter::find(&order.context, &mut made.paths)?)) {
         Ok(()) => Ok(made),
         Err(unmade) => {
             remove(&workspaces, made.places).await;

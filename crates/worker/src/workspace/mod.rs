@@ -20,6 +20,7 @@ mod git;
 mod git_cache;
 mod git_process;
 pub(crate) mod held;
+mod interpreter;
 mod make;
 mod nearest;
 mod paths;

@@ -18,6 +18,12 @@ impl Paths {
         Self { moved }
     }
 
+    /// Leaves a directory inside a moved one where it is.
+    pub(crate) fn keep(&mut self, dir: &[u8]) {
+        let at = self.moved.partition_point(|(from, _)| from.len() > dir.len());
+        self.moved.insert(at, (dir.to_vec(), dir.to_vec()));
+    }
+
     /// Maps the paths in a text, such as an argument or a variable. A path counts if it stands by itself or continues
     /// below the directory, as in `--root=/home/a/p/x` and `/home/a/p/bin:/usr/bin`. It does not count in `/home/a/p2`
     /// or `/home/a/p/../target`.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use muster_frameworks::pytest::listing::{Done, Header, Listing};
 use muster_frameworks::pytest::{self, GroupBy};
@@ -21,6 +21,7 @@ use crate::cmd::selection::Selected;
 use crate::exit_code::{Failure, OK};
 use crate::host::ProjectDir;
 use crate::report::sanitise;
+use crate::workspace::Extra;
 
 /// Details of a suite that are not in the run's options. A rerun has none.
 #[derive(Default)]
@@ -62,7 +63,8 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
         let reported = || suite::called_there(header, &options.runner.unwrap_or_default(), &draft.context.place.root);
         headline = format!("{} · {headline}", request.called.clone().unwrap_or_else(reported));
     }
-    Ok(Selected { tasks, headline, ..Selected::default() })
+    let imported = header.imported.iter().map(PathBuf::from).collect();
+    Ok(Selected { tasks, headline, imported, ..Selected::default() })
 }
 
 /// Has the suite loaded, with the environment and files that its tests will have.
@@ -75,7 +77,7 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
             draft.options().env = env;
             draft.options().workspace = workspace.filter(|_| on_worker);
         }
-        None if on_worker => draft.send_files(Vec::new()).await?,
+        None if on_worker => draft.send_files(Extra::default()).await?,
         None => {}
     }
     let options = draft.options().clone();

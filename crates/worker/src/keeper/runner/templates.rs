@@ -8,6 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use muster_frameworks::pytest;
 use muster_frameworks::runner_protocol::KeeperMessage;
 use muster_proto::Bytes;
 use muster_proto::v1::{Prepare, RunContext, RunnerSpec, RunnersEnded, Start, StopCause, keeper_event};
@@ -277,7 +278,10 @@ impl Keeper {
         let when = if loading { "while it loaded the suite" } else { "unexpectedly" };
         let how =
             if signal == 0 { format!("exit code {code}") } else { crate::system::signals::name(signal).to_owned() };
-        template.stage = Stage::Failed { why: format!("its runner ended {when} ({how})") };
+        // If the output cannot be read, the message only lacks this detail.
+        let error = if loading { pytest::load_error(&template.output_path).ok().flatten() } else { None };
+        let error = error.map_or_else(String::new, |error| format!(": {error}"));
+        template.stage = Stage::Failed { why: format!("its runner ended {when} ({how}){error}") };
         remove(&directory);
         let ended = end_of(template, code, signal);
         // A fenced template is not the suite's fault, so the next lease loads the suite again.
