@@ -44,6 +44,28 @@ fn failed_session_end_fails_the_run() {
 }
 
 #[test]
+fn run_that_loses_its_reports_is_not_green() {
+    let Some(python) = support::python::python() else { return };
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let _worker = nodes.worker(&sandbox, "w1", "--slots 2");
+    sandbox.write("project/pytest.ini", "[pytest]\n");
+    sandbox.write("project/test_a.py", "def test_a(): pass\ndef test_b(): pass\n");
+    let muster = |line: &str| {
+        let mut command = sandbox.muster(format!("--cluster {} {line}", nodes.all()).split(' '));
+        command.current_dir(sandbox.path("project"));
+        sandbox.start_command("run", command).wait()
+    };
+    let run = |more: &str| muster(&format!("run --python {} {more}", python.display()));
+    let lost = "the files for --cov-report=xml stay on the workers";
+    run("--run-id lost -- --cov=test_a --cov-report=xml").exits(3).says("2 selected = 2 passed").says(lost);
+    muster("attach lost").exits(3).says(lost);
+    run("-- --cov=test_a --cov-report=term-missing").exits(0).does_not_say("WARNING");
+    run("--workspace none -- --cov=test_a --cov-report=xml").exits(0);
+    assert!(sandbox.path("project/coverage.xml").is_file());
+}
+
+#[test]
 fn leftover_processes_are_named() {
     let tests = "\
 import multiprocessing, threading, time

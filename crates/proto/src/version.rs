@@ -10,7 +10,7 @@
 //! | log entry | 2 | 0.1.0 | a report can end its run; how a runner starts its programs; causes, not sentences; tokens |
 //! | log entry | 3 | 0.1.0 | the schedule of backups, and their outcomes |
 //! | log entry | 4 | 0.1.0 | names of certified workers stay reserved; old quarantines make room; encrypted environments |
-//! | log entry | 5 | 0.1.0 | a worker is held back only from the runs of its failures; twins in programs |
+//! | log entry | 5 | 0.1.0 | a worker is held back only from the runs of its failures; twins; what runners write |
 //! | snapshot | 1 | 0.1.0 | first |
 //! | snapshot | 2 | 0.1.0 | has that of the newest log entry in it |
 //! | snapshot | 3 | 0.1.0 | the schedule of backups, and the last backup |

@@ -96,6 +96,11 @@ impl<'a> Draft<'a> {
         self.plan.as_ref().is_some_and(Plan::sends)
     }
 
+    /// Returns true if workers will get a copy of the files, and have not got it yet.
+    pub(super) fn copies_files(&self) -> bool {
+        self.plan.as_ref().is_some_and(Plan::copies)
+    }
+
     /// Makes the project's files and these others available to workers, unless that is done.
     pub(super) async fn send_files(&mut self, extra: Extra) -> Result<(), Failure> {
         let following = self.follow.as_ref().map(|follow| &*follow.session);

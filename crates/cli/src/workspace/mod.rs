@@ -86,6 +86,11 @@ impl Plan {
         self.how == How::Snapshot
     }
 
+    /// Returns true if tests run in a copy of the project, which is deleted afterwards.
+    pub(crate) fn copies(&self) -> bool {
+        matches!(self.how, How::Snapshot | How::Git { .. })
+    }
+
     /// Sends the files that the cluster does not have yet, including the `extra` files. Stores their location in the
     /// run's options and informs the user.
     ///

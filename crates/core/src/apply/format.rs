@@ -14,8 +14,10 @@ pub(super) fn as_written(format: u32, command: &mut Command) {
     // Only entries that were never written have no format.
     command.kind.take_if(|kind| format > 0 && first_format(kind) > format);
     if let Some(Kind::OpenRun(command)) = command.kind.as_mut().filter(|_| (1..5).contains(&format)) {
-        let runner = command.options.iter_mut().flat_map(|options| &mut options.runner);
-        runner.flat_map(|runner| &mut runner.programs).for_each(|program| program.twins.clear());
+        for runner in command.options.iter_mut().flat_map(|options| &mut options.runner) {
+            (runner.writes, runner.writes_in_copy) = (Vec::new(), false);
+            runner.programs.iter_mut().for_each(|program| program.twins.clear());
+        }
     }
     if format != 1 {
         return;
@@ -36,5 +38,28 @@ pub(super) fn as_written(format: u32, command: &mut Command) {
             }
         }
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fields_of_format_five_are_left_out_before() {
+        use muster_proto::v1::{OpenRun, RunOptions, RunnerSpec, TestProgram};
+        let open = |runner| {
+            let options = Some(RunOptions { runner: Some(runner), ..RunOptions::default() });
+            Command { kind: Some(Kind::OpenRun(Box::new(OpenRun { options, ..OpenRun::default() }))) }
+        };
+        let programs = vec![TestProgram { twins: vec!["a".into()], ..TestProgram::default() }];
+        let new =
+            open(RunnerSpec { programs, writes: vec!["--html".into()], writes_in_copy: true, ..RunnerSpec::default() });
+        let old = open(RunnerSpec { programs: vec![TestProgram::default()], ..RunnerSpec::default() });
+        for (format, wanted) in [(4, &old), (5, &new)] {
+            let mut command = new.clone();
+            as_written(format, &mut command);
+            assert_eq!(command, *wanted, "{format}");
+        }
     }
 }

@@ -13,6 +13,7 @@ run: tests may have changed either.
     listing.py      the list of tests
     shape.py        ... and names that differ each time it is made
     imported.py     ... and the project's files that were loaded for it
+    written.py      ... and the options that write files
     scopes.py       which fixtures a test shares with others
     order.py        tests that stay together because their order counts
     together.py     why all tests must run in one process

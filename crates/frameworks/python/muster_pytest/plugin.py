@@ -7,7 +7,7 @@ from time import monotonic as _monotonic
 import pytest
 
 from muster_pytest import again, anew, capture, child, elsewhere, environment, fixtures, forking, handover, journal
-from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, terminal, together, wire
+from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, terminal, together, wire, written
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.runner import Runner
 from muster_pytest.template import Template, gone
@@ -216,7 +216,9 @@ class Plugin:
         """The list of tests, to whoever wants it."""
         listing, listener = self.listing, self.listener
         # Other processes will load the suite again.
-        more = {"shape": shape.of(listing.tests), "imported": imported.files()} if self.context.role == "collect" else {}
+        more = {}
+        if self.context.role == "collect":
+            more = {"shape": shape.of(listing.tests), "imported": imported.files(), "writes": written.options(session.config)}
         listener.send(listing.header(self.wishes) | more)
         tests = 0
         if not failed:

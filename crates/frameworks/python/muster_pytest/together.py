@@ -45,14 +45,21 @@ def of_options(config: pytest.Config) -> str:
     for dest, name, why in SHARING:
         if getattr(option, dest, None):
             return f"{name} {why}"
+    name = rewriting(config)
+    return f"{name} rewrites files that tests share" if name else ""
+
+
+def rewriting(config: pytest.Config) -> str:
+    """The option by which expected results are written anew; empty if there is none."""
+    option = config.option
     inline = str(getattr(option, "inline_snapshot", None) or "")
     if any(change in inline for change in INLINE_CHANGES):
-        return f"--inline-snapshot={inline} rewrites files that tests share"
+        return f"--inline-snapshot={inline}"
     if getattr(option, "insta", None) not in (None, "auto", "update-none"):
-        return f"--insta {option.insta} rewrites files that tests share"
+        return f"--insta {option.insta}"
     for dest, value in vars(option).items():
         if value is True and REWRITES.search(dest):
-            return f"{name_of(config, dest)} rewrites files that tests share"
+            return name_of(config, dest)
     return ""
 
 

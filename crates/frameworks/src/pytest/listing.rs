@@ -72,6 +72,9 @@ pub struct Header {
     /// Paths of the suite's own files that were loaded. Empty if the listing process keeps the suite.
     #[serde(deserialize_with = "or_default")]
     pub imported: Vec<String>,
+    /// Options that write reports or snapshots. Empty if the listing process keeps the suite.
+    #[serde(deserialize_with = "or_default")]
+    pub writes: Vec<String>,
 }
 
 /// Options of pytest's own `junitxml` plugin. Options that are not set are empty.

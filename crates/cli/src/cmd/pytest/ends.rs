@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::super::outputs;
 use super::loaded::{Trouble, trouble};
-use crate::exit_code::INCOMPLETE;
+use crate::exit_code::{FAILED, INCOMPLETE};
 use crate::host::{Reader, Session};
 use crate::limits::{FINISH_WAIT_MAX, FINISH_WAIT_SILENT};
 use crate::report::{Event, Reports, sanitise};
@@ -24,6 +24,10 @@ pub(crate) struct SessionEnds {
     workers: BTreeSet<String>,
     /// Whether something at the end of pytest can fail the run. If so, the run is not green while an end is unknown.
     pub(crate) must_be_known: bool,
+    /// Options of the run that write files.
+    writes: Option<String>,
+    /// True if the workers delete their files after the run.
+    in_copies: bool,
 }
 
 impl SessionEnds {
@@ -39,12 +43,34 @@ impl SessionEnds {
         if options.is_none_or(|options| options.framework != Framework::Pytest.name()) {
             return;
         }
+        if let Some(runner) = options.and_then(|options| options.runner.as_ref()).filter(|_| self.workers.is_empty()) {
+            self.writes = (!runner.writes.is_empty()).then(|| sanitise::line(&runner.writes.join(", ")).into_owned());
+            self.in_copies = runner.writes_in_copy;
+        }
         let has_run = |outcome| matches!(outcome, Outcome::Passed | Outcome::Failed | Outcome::Skipped);
         for attempt in &row.attempts {
             if attempt.report.as_ref().is_some_and(|report| has_run(report.outcome())) {
                 self.workers.insert(attempt.worker.clone());
             }
         }
+    }
+
+    /// Adds what follows from the ends of all workers together.
+    fn with_all(&self, mut troubles: Vec<Trouble>) -> Vec<Trouble> {
+        if let Some(last) = troubles.last_mut().filter(|last| last.code == FAILED && self.workers.len() > 1) {
+            last.line.push_str("; each worker checks such a limit against its own tests only");
+        }
+        troubles.extend(self.lost_files());
+        troubles
+    }
+
+    /// Returns a trouble if the files that the user asked for are lost, or cover only some of the tests.
+    fn lost_files(&self) -> Option<Trouble> {
+        let options = self.writes.as_ref().filter(|_| self.in_copies || self.workers.len() > 1)?;
+        let what =
+            if self.in_copies { "stay on the workers, which delete them" } else { "cover one worker's tests each" };
+        let line = format!("the files for {options} {what}: run without --cluster, or without these options");
+        Some(Trouble { code: INCOMPLETE, line })
     }
 
     /// Waits for the end of pytest on every worker, and reports what pytest printed there. Returns the reasons why the
@@ -58,10 +84,10 @@ impl SessionEnds {
     ) -> Vec<Trouble> {
         let until = Instant::now() + FINISH_WAIT_MAX;
         let mut troubles = Vec::new();
-        for worker in self.workers {
-            let name = sanitise::line(&worker).into_owned();
+        for worker in &self.workers {
+            let name = sanitise::line(worker).into_owned();
             let end = tokio::select! {
-                end = wait(session, reports, run_id, &worker) => end,
+                end = wait(session, reports, run_id, worker) => end,
                 () = interrupts.leave() => Err("the wait was interrupted".to_owned()),
                 () = tokio::time::sleep_until(until) => Err(format!("it takes more than {} s", FINISH_WAIT_MAX.as_secs())),
             };
@@ -77,21 +103,21 @@ impl SessionEnds {
                 }
             }
         }
-        troubles
+        self.with_all(troubles)
     }
 
     /// Reports the end of pytest for a run that has already ended.
     pub(crate) async fn show(self, reader: &mut Reader, reports: &mut Reports, run_id: &str) -> Vec<Trouble> {
         let mut troubles = Vec::new();
-        for worker in self.workers {
-            let name = sanitise::line(&worker).into_owned();
-            let read = outputs::read(reader, request(run_id, &worker)).await;
+        for worker in &self.workers {
+            let name = sanitise::line(worker).into_owned();
+            let read = outputs::read(reader, request(run_id, worker)).await;
             match read.as_deref().and_then(SessionEnd::read) {
                 Some(end) => troubles.extend(tell(&end, &name, self.must_be_known, reports)),
                 None => reports.tell(Event::Say(&format!("WARNING there is no record of how pytest ended on {name}"))),
             }
         }
-        troubles
+        self.with_all(troubles)
     }
 }
 

@@ -20,7 +20,7 @@ use crate::cmd::follow::Follow;
 use crate::cmd::selection::Selected;
 use crate::exit_code::{Failure, OK};
 use crate::host::ProjectDir;
-use crate::report::sanitise;
+use crate::report::{Event, sanitise};
 use crate::workspace::Extra;
 
 /// Details of a suite that are not in the run's options. A rerun has none.
@@ -42,6 +42,7 @@ impl Request {
 
 /// Lists the tests of a run, and adds the suite's own settings to the options of a new run.
 pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -> Result<Selected, Failure> {
+    let in_copy = draft.copies_files();
     let collected = load(draft).await?;
     let (Listing { header, items, .. }, options) = (&collected.listing, draft.options().clone());
     let done = accept(draft.follow().await?, &collected.listing, &options).await?;
@@ -52,8 +53,14 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     let tasks = pytest::tasks(items, group_by).map_err(|error| Failure::collect(error.to_string()))?;
     let mut headline = verdict::collected(&collected, &done);
     let is_whole_list = matches!(draft.goal, Goal::Run { .. });
+    let writes = if draft.context.place.cluster.is_some() { &header.writes[..] } else { &[] };
     if let Some(runner) = &mut draft.options().runner {
         pytest::expect_shape(runner, if is_whole_list { &header.shape } else { "" });
+        (runner.writes, runner.writes_in_copy) = (writes.to_vec(), in_copy && !writes.is_empty());
+    }
+    if !writes.is_empty() {
+        let line = format!("WARNING each worker writes its own files for {}", sanitise::line(&writes.join(", ")));
+        draft.follow().await?.reporting.reports.tell(Event::Say(&line));
     }
     if is_whole_list {
         draft.options().groups_pinned = group_by.is_pinned();
