@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs real suites with their own tools and with muster, and says test by test where muster's answer is another one.
 
-    tools/bench/parity.py [--muster PATH] [--tool pytest|cargo|go] [--cluster] [--json FILE] [--work DIR] [SUITE ...]
+    tools/bench/parity.py [--muster PATH] [--tool pytest|cargo|go] [--cluster | --apart] [--json FILE] [--work DIR] [SUITE ...]
 
 The suites stand in suites.toml: Python packages from PyPI, crates, and Go modules out of Debian's packages. Each runs twice
 with its own tool and twice with muster, the second time with history, always in a fresh copy of its source. Compared are the
@@ -63,7 +63,7 @@ def run(ready: suites.Prepared, muster: list[str] | None, log: Path, limit_s: fl
     return Run(ended, ready.results(log, by_muster=muster is not None), ready.files())
 
 
-def compare(plain: tuple[Run, Run], ours: Run) -> list[str]:
+def compare(plain: tuple[Run, Run], ours: Run, with_files: bool) -> list[str]:
     """What a run of muster says other than both runs of the plain tool, a sentence for each kind."""
     first, second = plain
     found = []
@@ -76,7 +76,7 @@ def compare(plain: tuple[Run, Run], ours: Run) -> list[str]:
         kinds.setdefault(ends, []).append(name)
     found += [f"{mine} instead of {theirs}: {some(names)}" for (theirs, mine), names in kinds.items()]
     touched = first.files.keys() | ours.files.keys()
-    steady = {name for name in touched if first.files.get(name) == second.files.get(name)}
+    steady = {name for name in touched if with_files and first.files.get(name) == second.files.get(name)}
     if files := sorted(name for name in steady if first.files.get(name) != ours.files.get(name)):
         found.append(f"other files afterwards: {some(files)}")
     if len(ours.ended.left_behind) > max(len(one.ended.left_behind) for one in plain):
@@ -93,7 +93,7 @@ def some(names: list[str]) -> str:
     return f"{len(names)} ({', '.join(names[:NAMED_MAX])}{', ...' if len(names) > NAMED_MAX else ''})"
 
 
-def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float, on_cluster: bool) -> Answer:
+def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float, on_cluster: bool, apart: bool) -> Answer:
     """Runs a suite with both tools, and compares."""
     row = Answer(suite.name, suite.tool, suite.version)
     try:
@@ -109,9 +109,9 @@ def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float, on_clus
     if not plain[0].results or None in (plain[0].ended.code, plain[1].ended.code):
         row.unfit = f"{TOOLS[suite.tool]} does not end with results, see {logs[0]}"
         return row
-    argv = ready.on_cluster(muster) if on_cluster else ready.with_muster(muster)
+    argv = ready.on_cluster(muster, apart) if on_cluster or apart else ready.with_muster(muster)
     ours = run(ready, argv, logs[2], limit_s), run(ready, argv, logs[3], limit_s)
-    first, again = (compare(plain, one) for one in ours)
+    first, again = (compare(plain, one, with_files=not apart) for one in ours)
     both = [what for what in first if what in again]
     row.differs = both + [f"{what} (first run)" for what in first if what not in both]
     row.differs += [f"{what} (with history)" for what in again if what not in both]
@@ -122,6 +122,7 @@ def main() -> None:
     options = common.parser(__doc__ or "", "suites")
     options.add_argument("--tool", choices=TOOLS, action="append", help="only suites of this tool")
     options.add_argument("--cluster", action="store_true", help="muster runs on two workers on loopback")
+    options.add_argument("--apart", action="store_true", help="the same, but they cannot see the suite (needs root)")
     options.add_argument("--json", type=Path, metavar="FILE", help="write the rows there, too")
     options.add_argument("--limit", type=float, default=LIMIT_S, metavar="S", help="the most seconds of one run [%(default)s]")
     every = suites.table(*TOOLS)
@@ -130,7 +131,7 @@ def main() -> None:
     print("| suite | version | tests | muster's answers |\n|---|---|---|---|")
     rows = []
     for suite in chosen:
-        rows.append(answer(suite, args.work, args.muster, args.limit, args.cluster))
+        rows.append(answer(suite, args.work, args.muster, args.limit, args.cluster, args.apart))
         print(rows[-1].row(), flush=True)
         if args.json:
             args.json.write_text(json.dumps([dataclasses.asdict(row) for row in rows], indent=1) + "\n")

@@ -42,8 +42,9 @@ def of_cargo(printed: str, package: str) -> Results:
     found, program = [], package
     for line in printed.splitlines():
         if at := re.match(r"\s+Running (unittests )?(?:\S*/)?(\S+?)\.rs \((?:.*/)?(.+)-[0-9a-f]+\)", line):
-            # Cargo names an integration test by its file, and a binary only in the program's name.
-            target = f"::bin/{at[3]}" if at[1] else f"::{at[2]}"
+            # The program has the target's name, with underscores for hyphens. Usually the file has it, too.
+            name = at[2] if at[2].replace("-", "_") == at[3] else at[3].replace("_", "-")
+            target = f"::bin/{at[3]}" if at[1] else f"::{name}"
             program = package if at[1] and at[2] == "lib" else package + target
         elif re.match(r"\s+Doc-tests ", line):
             program = f"{package} doc-tests"

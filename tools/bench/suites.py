@@ -71,9 +71,11 @@ class Prepared:
         self.python = self.home / "venv/bin/python"
         self.report = self.home / "report.xml"
         self.state = self.home / "state"
+        # Not in `home`, which may be hidden from the cluster.
+        self.cluster = work / "clusters" / suite.name
         self.env = common.without("PYTEST_", "PYTHON", "CARGO_TARGET", "CARGO_BUILD") | {
             "PATH": f"{self.python.parent}:{os.environ['PATH']}",
-            "CARGO_TARGET_DIR": str(work / "target"),
+            "CARGO_TARGET_DIR": str(work / "cargo" / "target"),
             "GOFLAGS": "-mod=mod",
             "GOPROXY": "off",
             "XDG_STATE_HOME": str(self.state),
@@ -134,6 +136,7 @@ class Prepared:
     def forget(self) -> None:
         """Removes muster's history."""
         shutil.rmtree(self.state, ignore_errors=True)
+        shutil.rmtree(self.cluster, ignore_errors=True)
 
     def plain(self, *more: str) -> list[str]:
         """The command of the plain tool."""
@@ -152,11 +155,17 @@ class Prepared:
         options = ["--framework", self.suite.tool, *python, "--slots", str(slots), "--junit", str(self.report)]
         return [muster, "run", *options, *self.suite.paths, "--", *self.suite.args]
 
-    def on_cluster(self, muster: str) -> list[str]:
-        """The same tests with muster, on one worker for each slot. They run in `at`, so that their files can be compared."""
+    def on_cluster(self, muster: str, apart: bool) -> list[str]:
+        """The same tests with muster, on one worker for each slot. They run in `at`, so that their files can be compared.
+
+        With `apart`, the workers see neither the suite nor its build, and muster must send them."""
         _, command, *words = self.with_muster(muster)
         del words[words.index("--slots") : words.index("--slots") + 2]
-        return [str(ON_CLUSTER), str(self.state / "cluster"), str(SLOTS), muster, command, "--workspace", "none", *words]
+        start = [str(ON_CLUSTER), str(self.cluster), str(SLOTS), muster, command]
+        if not apart:
+            return [*start, "--workspace", "none", *words]
+        shown = [f"SHOWN={self.python.parents[1]}"] if self.suite.tool == "pytest" else []
+        return ["env", f"HIDDEN={self.home.parent}", *shown, *start, *words]
 
     def results(self, log: Path, by_muster: bool) -> results.Results:
         """The results of the last run, from its report or from what it printed."""
