@@ -106,6 +106,10 @@ pub(crate) const FINISH_WAIT_MAX: Duration = Duration::from_secs(300);
 pub(crate) const FINISH_WAIT_SILENT: Duration = Duration::from_secs(2);
 /// Number of bytes shown from the end of the framework's output during this wait.
 pub(crate) const FINISH_OUTPUT_BYTES_MAX: u64 = 1 << 20;
+/// The reports and the coverage of one worker, packed.
+pub(crate) const BUNDLE_BYTES_MAX: u64 = 1_000_000_000;
+/// Their first line.
+pub(crate) const BUNDLE_HEAD_BYTES_MAX: u64 = 100;
 /// Largest output of a failed test that is shown completely. Of a larger output, only the beginning and the end are
 /// shown.
 pub(crate) const FAILURE_OUTPUT_BYTES_MAX: u64 = 64 << 10;

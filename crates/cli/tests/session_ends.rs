@@ -43,26 +43,65 @@ fn failed_session_end_fails_the_run() {
     muster(&format!("attach low --cluster {}", nodes.all())).exits(0);
 }
 
+/// Each of the two tests waits for the other, so they run on different workers.
+const HALVES: &str = "\
+import os, code_under_test
+def meet(mode):
+    with open(os.environ['MEETING'], mode): pass
+def test_a(): meet('w'); code_under_test.a()
+def test_b(): meet('r'); code_under_test.b()
+";
+
 #[test]
-fn run_that_loses_its_reports_is_not_green() {
+fn reports_of_all_workers_are_joined() {
+    let Some(python) = support::python::python() else { return };
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let _workers = ["w1", "w2"].map(|name| nodes.worker(&sandbox, name, "--slots 1"));
+    sandbox.write("project/pytest.ini", "[pytest]\n");
+    sandbox.write("project/conftest.py", CONFTEST);
+    sandbox.write("project/test_a.py", HALVES);
+    sandbox.fifo("meeting");
+    let run = |code: &str, more: &str| {
+        sandbox.write("project/code_under_test.py", format!("def a():\n    pass\ndef b():\n    pass\n{code}"));
+        let (python, meeting) = (python.display(), sandbox.path("meeting"));
+        let line = format!(
+            "run --cluster {} --python {python} --group-by none --env MEETING={} -- --cov=code_under_test \
+             --cov-fail-under=100 --cov-report=term --cov-report=xml {more}",
+            nodes.all(),
+            meeting.display()
+        );
+        let mut command = sandbox.muster(line.split_whitespace());
+        command.current_dir(sandbox.path("project"));
+        sandbox.start_command("run", command).wait()
+    };
+    run("", "").exits(0).says("Total coverage: 100.00%").does_not_say("pytest's end on").does_not_say("WARNING");
+    let report = std::fs::read_to_string(sandbox.path("project/coverage.xml")).expect("it is written here");
+    assert!(report.contains("lines-covered=\"4\"") && !report.contains("workspaces"), "{report}");
+    run("def unused():\n    pass\n", "").exits(1).says("Total coverage: 83.33%").says("2 selected = 2 passed");
+    run("", "--limit=high").exits(1).says("too little was covered");
+}
+
+#[test]
+fn run_that_loses_its_files_is_not_green() {
     let Some(python) = support::python::python() else { return };
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
     let _worker = nodes.worker(&sandbox, "w1", "--slots 2");
-    sandbox.write("project/pytest.ini", "[pytest]\n");
-    sandbox.write("project/test_a.py", "def test_a(): pass\ndef test_b(): pass\n");
+    sandbox
+        .write("project/conftest.py", "def pytest_addoption(parser): parser.addoption('--bless', action='store_true')");
+    sandbox.write("project/test_a.py", "def test_a(): open('expected', 'w').close()\n");
     let muster = |line: &str| {
         let mut command = sandbox.muster(format!("--cluster {} {line}", nodes.all()).split(' '));
         command.current_dir(sandbox.path("project"));
         sandbox.start_command("run", command).wait()
     };
-    let run = |more: &str| muster(&format!("run --python {} {more}", python.display()));
-    let lost = "the files for --cov-report=xml stay on the workers";
-    run("--run-id lost -- --cov=test_a --cov-report=xml").exits(3).says("2 selected = 2 passed").says(lost);
+    let run = |more: &str| muster(&format!("run --python {} {more} -- --bless", python.display()));
+    let lost = "the files for --bless stay on the workers";
+    run("--run-id lost").exits(3).says("1 selected = 1 passed").says(lost);
     muster("attach lost").exits(3).says(lost);
-    run("-- --cov=test_a --cov-report=term-missing").exits(0).does_not_say("WARNING");
-    run("--workspace none -- --cov=test_a --cov-report=xml").exits(0);
-    assert!(sandbox.path("project/coverage.xml").is_file());
+    run("--workspace none").exits(0);
+    assert!(sandbox.path("project/expected").is_file());
 }
 
 #[test]

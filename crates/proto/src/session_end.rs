@@ -1,12 +1,45 @@
 //! Encodes the end of pytest on a worker as bytes: its output, and a last line `muster-end 1 CODE SIGNAL`.
 
-use crate::version::SESSION_END_FORMAT;
+use std::path::{Path, PathBuf};
+
+use crate::version::{BUNDLE_FORMAT, SESSION_END_FORMAT};
 
 /// First word of the last line.
 const MARK: &str = "muster-end";
 
 /// Exit code of a session with failed tests, whose exit status a plugin has set to 0. Only without a cluster.
 pub const FORGIVEN: i32 = 86;
+
+/// Name of the file with a worker's reports and coverage, in the directory of a run's runners.
+pub const BUNDLE_FILE: &str = "bundle";
+/// Number of the attempt as whose output a worker keeps that file. The end itself has the number 0.
+pub const BUNDLE_ATTEMPT: u32 = 1;
+
+/// Returns the place of a bundle between the keeper and the worker: beside the output of its template.
+pub fn bundle_beside(output: &Path) -> PathBuf {
+    let mut path = output.as_os_str().to_owned();
+    path.push(format!(".{BUNDLE_FILE}"));
+    path.into()
+}
+
+/// The first line of a bundle: `muster-bundle 1 TESTS BELOW_LIMIT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BundleHead {
+    /// Number of tests that it covers.
+    pub tests: usize,
+    /// True if the coverage of these tests alone is below the limit.
+    pub below_limit: bool,
+}
+
+impl BundleHead {
+    /// Reads the beginning of a file. Returns `None` if it is no bundle of this format.
+    pub fn read(bytes: &[u8]) -> Option<Self> {
+        let line = &bytes[..bytes.iter().position(|byte| *byte == b'\n')?];
+        let (tests, below) =
+            str::from_utf8(line).ok()?.strip_prefix(&format!("muster-bundle {BUNDLE_FORMAT} "))?.split_once(' ')?;
+        Some(Self { tests: tests.parse().ok()?, below_limit: below == "1" })
+    }
+}
 
 /// Result of one pytest session at its end.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,6 +73,14 @@ impl SessionEnd {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_bundle_has_its_head() {
+        assert_eq!(BundleHead::read(b"muster-bundle 1 7 1\nPK"), Some(BundleHead { tests: 7, below_limit: true }));
+        for other in ["", "muster-bundle 1 7 1", "muster-bundle 2 7 1\n", "\nmuster-end 1 0 0\n"] {
+            assert_eq!(BundleHead::read(other.as_bytes()), None, "{other}");
+        }
+    }
 
     #[test]
     fn only_a_whole_end_is_read_back() {

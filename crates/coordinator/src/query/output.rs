@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use muster_core::{State, view};
 use muster_proto::layout::{DataDir, SESSION_END_INDEX};
+use muster_proto::session_end::BUNDLE_ATTEMPT;
 use muster_proto::v1::{AttemptReport, Outcome, OutputRequest, TaskRef, TaskRow};
 
 use super::tasks::{archived_row, no_such_task};
@@ -79,7 +80,7 @@ pub fn output_file(state: &State, data: &DataDir, request: &OutputRequest) -> Re
     let run = run(state, &request.run_id)?;
     let (data, request) = (data.clone(), request.clone());
     if !request.end_on.is_empty() {
-        return Ok(Answer::Ready(session_end(&data, run.key(), request.end_on)));
+        return Ok(Answer::Ready(session_end(&data, run.key(), request.end_on, request.attempt)));
     }
     let at = TaskRef::at(run.key(), request.index);
     if let Some(archived) = archived(run) {
@@ -95,15 +96,16 @@ pub fn output_file(state: &State, data: &DataDir, request: &OutputRequest) -> Re
 }
 
 /// Returns the output file that describes the end of the run's framework on a worker. Only the reader of the file knows
-/// when it is complete.
-fn session_end(data: &DataDir, run: u64, worker: String) -> OutputFile {
+/// when it is complete. [`BUNDLE_ATTEMPT`] selects the worker's reports instead.
+fn session_end(data: &DataDir, run: u64, worker: String, attempt: u32) -> OutputFile {
+    let attempt = if attempt == BUNDLE_ATTEMPT { attempt } else { 0 };
     let task = TaskRef::at(run, SESSION_END_INDEX);
     OutputFile {
-        path: data.output(task, 0),
+        path: data.output(task, attempt),
         what: "the end of its framework".to_owned(),
         task,
         worker,
-        attempt: 0,
+        attempt,
         live: true,
         bytes: None,
         never_started: false,

@@ -47,6 +47,7 @@ run: tests may have changed either.
     journal.py      what runners leave to the template
     beside.py       ... of what plugins keep beside a report
     replay.py       the template gives pytest what runners left
+    bundle.py       ... and on a cluster, a process of the submitting command gives it what all workers left
     capture.py      captured output in files that outlive the process
     terminal.py     pytest's terminal reporter, kept quiet
     old_folders.py  pytest's cleanup of earlier runs, one session at a time

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from muster_pytest import capture, environment, opened, processes, shutdown, wire
+from muster_pytest import bundle, capture, environment, opened, processes, shutdown, wire
 from muster_pytest.heap import Heap
 from muster_pytest.plugin import Plugin
 
@@ -55,6 +55,8 @@ def run(arguments):
         plugin.watch.opened.note_own(plugin.runner.words.descriptor)
     if plugin.template is not None:
         code = plugin.template.exit_code(code)
+        if context.bundles and plugin.template.found is not None:
+            bundle.write(plugin.template.session.config, context.directory, plugin.template.found)
     elif not plugin.listener.done:
         failed = {"type": "failed", "exit_code": code, "message": why(plugin, code, arguments)}
         plugin.listener.finish({**failed, "exited": True} if plugin.has_exited else failed)
@@ -64,7 +66,7 @@ def run(arguments):
     threads = processes.threads_left(plugin.runner) if plugin.whole else []
     if threads:
         processes.tell(threads)
-    if threads or context.role == "collect":
+    if threads or context.role in ("collect", "report"):
         leave(code, plugin.watch.opened, ())
     return code
 

@@ -100,6 +100,7 @@ class Journal:
         self.failing = Failing(directory, names_known_to_fail(config))
         self.flight = Flight(f"{self.path}{FLIGHT}") if directory else None
         self.size = 0
+        self.bundled = config.pluginmanager.get_plugin("muster").context.bundles
         # Under which the test in flight was given.
         self.name = ""
 
@@ -107,6 +108,9 @@ class Journal:
         if not self.size:
             # Who this is, before anything else.
             self.append({"worker": dict(self.config.workerinput)})
+        if self.bundled:
+            # By these the submitting command knows that no reports are missing.
+            self.append({"began": name})
         self.name = name
         if self.flight is not None:
             self.flight.put(name)

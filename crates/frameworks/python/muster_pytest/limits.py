@@ -20,6 +20,8 @@ OUTPUT_BYTES_MAX = 64 << 20
 NAME_BYTES_MAX = 16 << 10
 # Of one runner; reports beyond it are not given to pytest at the end.
 JOURNAL_BYTES_MAX = 256 << 20
+# The reports and the coverage of one worker, unpacked.
+BUNDLE_BYTES_MAX = 4 << 30
 # What pytest prints before and after the tests.
 HELD_CHARS_MAX = 16 << 20
 # How long the answer to a `want` is waited for where nothing depends on it.

@@ -2,6 +2,7 @@
 
 import os
 import socket
+import tempfile
 
 
 def plugin_of(config):
@@ -62,3 +63,28 @@ def be_quiet(controller):
     # A runner that ran little says nothing about the suite.
     controller.cov._warn_no_data = False
     controller.cov._warn_unimported_source = False
+
+
+def data_file(config):
+    """Where all that was measured is, after pytest has ended; empty if nothing was."""
+    plugin = plugin_of(config)
+    path = plugin.cov_controller.cov.config.data_file if plugin is not None else ""
+    return path if os.path.exists(path) else ""
+
+
+def is_below_limit(config):
+    plugin = plugin_of(config)
+    return plugin is not None and plugin.cov_total is not None and plugin.cov_total < (plugin.options.cov_fail_under or 0)
+
+
+def add(config, data, map_path):
+    """Has pytest-cov combine the data file of a worker with its own. `map_path` gives the path here for one there."""
+    import coverage
+
+    own = plugin_of(config).cov_controller.combining_cov.config.data_file
+    with tempfile.NamedTemporaryFile() as file:
+        file.write(data)
+        file.flush()
+        theirs, added = coverage.CoverageData(file.name), coverage.CoverageData(own, suffix=os.path.basename(file.name))
+        theirs.read()
+        added.update(theirs, map_path=map_path)

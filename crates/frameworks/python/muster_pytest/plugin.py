@@ -1,12 +1,13 @@
 """The hooks by which pytest works for muster, in all roles."""
 
+import json
 import os
 import sys
 from time import monotonic as _monotonic
 
 import pytest
 
-from muster_pytest import again, anew, capture, child, elsewhere, environment, fixtures, forking, handover, journal
+from muster_pytest import again, anew, bundle, capture, child, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, terminal, together, wire, written
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.runner import Runner
@@ -65,6 +66,9 @@ class Plugin:
         elif self.context.role == "runner":
             # Erasing what was measured before is the template's to do.
             known.cov_append = True
+        if self.context.bundles and getattr(known, "cov_source", None):
+            # Workers that share a directory would erase and combine each other's data.
+            os.environ["COVERAGE_FILE"] = os.path.join(self.context.directory, ".coverage")
         if self.context.role != "runner":
             self.watch.watch_config(early_config)
         self.note_failure((yield))
@@ -146,7 +150,7 @@ class Plugin:
         if self.around.is_done:
             # A test runs a loop of its own.
             return None
-        failed, lists = self.has_failed(session), self.context.role == "collect"
+        failed, lists = self.has_failed(session), self.context.role in ("collect", "report")
         diverted = self.around.is_diverted(session)
         if diverted and not (failed or lists):
             self.loading.stop(garbage.YOUNG)
@@ -170,6 +174,8 @@ class Plugin:
         self.watch.stop()
         self.seeded.stop()
         self.listing.name_tests(session.items, going_on)
+        if role == "report":
+            return None if failed else self.join(session)
         if not failed and role != "runner":
             self.listing.one_process = looped or together.reason(session)
             # One slot is exactly pytest.
@@ -218,7 +224,8 @@ class Plugin:
         # Other processes will load the suite again.
         more = {}
         if self.context.role == "collect":
-            more = {"shape": shape.of(listing.tests), "imported": imported.files(), "writes": written.options(session.config)}
+            more = {"shape": shape.of(listing.tests), "imported": imported.files()}
+            more |= written.header(session.config, bool(listing.one_process))
         listener.send(listing.header(self.wishes) | more)
         tests = 0
         if not failed:
@@ -229,6 +236,16 @@ class Plugin:
             listener.send(problem)
         message = {"type": "done", "items": tests, "problems": len(problems), "deselected": listing.deselected}
         listener.finish({**message, "fork": not (failed or why), "why": why})
+
+    def join(self, session):
+        """Ends as the controller of all workers of a cluster."""
+        self.loading.stop(garbage.YOUNG)
+        if self.held is not None:
+            self.held.discard()
+        anew.lead(session)
+        self.template = Template(session, self.context, None, self.listing.tests, self.seeded, self.held)
+        self.template.finish(*bundle.read(session.config, json.loads(self.context.to_join)))
+        return True
 
     def become_template(self, session, why, looped):
         old_folders.take_turns()

@@ -9,49 +9,57 @@ from __future__ import annotations
 import importlib
 import os
 import pickle
+import sys
 import warnings
 from itertools import repeat
-from typing import TYPE_CHECKING, Any
+from typing import IO, TYPE_CHECKING, Any
 
 import pytest
 
 from muster_pytest import beside, child, journal, processes, reordered
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
 # As `journal` writes it.
 Record = dict[str, Any]
 
 
-def read(path: str) -> Iterator[Record]:
-    """The records of one runner."""
-    with open(path, "rb") as file:
-        while True:
-            head = file.read(journal.SIZE.size)
-            if len(head) < journal.SIZE.size:
-                return
-            size = journal.SIZE.unpack(head)[0]
-            data = file.read(size)
-            # The last one of a runner that was killed may be torn.
-            if len(data) < size:
-                return
-            yield pickle.loads(data)
+def read(file: IO[bytes], load: Callable[[bytes], Record]) -> Iterator[Record]:
+    while True:
+        head = file.read(journal.SIZE.size)
+        if len(head) < journal.SIZE.size:
+            return
+        size = journal.SIZE.unpack(head)[0]
+        data = file.read(size)
+        # The last one of a runner that was killed may be torn.
+        if len(data) < size:
+            return
+        yield load(data)
 
 
-def records(config: pytest.Config, directory: str) -> list[Record]:
-    """Of all runners, in the order of their times, each with the node of its worker."""
+def of_runner(config: pytest.Config, file: IO[bytes], load: Callable[[bytes], Record]) -> Iterator[Record]:
+    """The records of one runner, each with the node of its worker."""
+    node = None
+    for record in read(file, load):
+        if "worker" in record:
+            node = child.node_of(config, record["worker"])
+        record["node"] = node
+        yield record
+
+
+def journals(directory: str) -> list[str]:
+    return [name for name in sorted(os.listdir(directory)) if name.endswith(journal.SUFFIX)]
+
+
+def records(config: pytest.Config, directory: str) -> tuple[list[Record], list[str]]:
+    """Of all runners, in the order of their times; and the tests whose runners died."""
     found: list[Record] = []
-    for name in sorted(os.listdir(directory)):
-        if name.endswith(journal.SUFFIX):
-            node = None
-            for record in read(os.path.join(directory, name)):
-                if "worker" in record:
-                    node = child.node_of(config, record["worker"])
-                record["node"] = node
-                found.append(record)
+    for name in journals(directory) if directory else ():
+        with open(os.path.join(directory, name), "rb") as file:
+            found += of_runner(config, file, pickle.loads)
     found.sort(key=lambda record: record["at"])
-    return found
+    return found, list(journal.died(directory)) if directory else []
 
 
 class Replay:
@@ -60,11 +68,11 @@ class Replay:
         self.all = journal.wants_all(config)
         self.found: list[Record] = []
 
-    def run(self, directory: str, tests: dict[str, pytest.Item]) -> None:
+    def run(self, found: list[Record], died: list[str], tests: dict[str, pytest.Item]) -> None:
         """`tests` by name. A test counts once: of several attempts the last one is told."""
-        found = self.found = records(self.config, directory) if directory else []
+        self.found = found
         last = {record["test"]: record["at"] for record in found if "test" in record}
-        for name in journal.died(directory) if directory else ():
+        for name in died:
             if name not in last and hasattr(tests.get(name), "location"):
                 self.died(tests[name])
         for record in found:
@@ -111,11 +119,14 @@ class Replay:
     def died(self, item: pytest.Item) -> None:
         """A test whose runner died with it has no report: it failed, as with pytest-xdist."""
         message = "the process died that ran this test"
-        report = pytest.TestReport(item.nodeid, item.location, {}, "failed", message, "call")
-        self.config.hook.pytest_runtest_logreport(report=report)
+        failure = pytest.TestReport(item.nodeid, item.location, {}, "failed", message, "call")
+        # pytest-html counts a test when its teardown is reported.
+        for report in (failure, pytest.TestReport(item.nodeid, item.location, {}, "passed", None, "teardown")):
+            self.config.hook.pytest_runtest_logreport(report=report)
 
     def warning(self, record: Record) -> None:
-        category = find_category(*record["category"])
+        module, name = record["category"]
+        category = UserWarning if record.get("is_foreign") and module not in sys.modules else find_category(module, name)
         filename, lineno, line = record["place"]
         message = warnings.WarningMessage(rebuild(category, record["warning"]), category, filename, lineno, line=line)
         location = tuple(record["location"]) if record["location"] else None

@@ -5,7 +5,7 @@ import os
 import time
 
 from muster_pytest import child, environment, forking, journal, terminal
-from muster_pytest.replay import Replay
+from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner, broken
 from muster_pytest.whole import FinishedSession, WholeSession
 
@@ -23,6 +23,8 @@ class Template:
         self.seeded = seeded
         self.held = held
         self.failures_told = 0
+        # What the runners have left, once they have ended.
+        self.found = None
         # The reports of all tests, if another loop has run them.
         self.finished = None
         # A test has called `pytest.exit()` with the code 0.
@@ -41,7 +43,7 @@ class Template:
             message = self.connection.receive()
             kind = message.get("type")
             if kind == "finish":
-                self.finish()
+                self.finish(*records(self.session.config, self.context.directory))
                 return None
             if kind == "serve":
                 return self.become_session(message)
@@ -96,15 +98,15 @@ class Template:
             broken("the forked process cannot become a runner")
         return runner
 
-    def finish(self):
+    def finish(self, found, died):
         """Gives pytest and its plugins what the runners left; what they print is not muster's to print."""
         config = self.session.config
         terminal.leave_summaries_of_others(config)
         if self.held is not None:
             self.held.deaf = True
-        replay = Replay(config)
+        replay, self.found = Replay(config), found
         try:
-            replay.run(self.context.directory, self.tests)
+            replay.run(found, died, self.tests)
             self.failures_told = self.session.testsfailed
             self.exited_well = any("exited_well" in record for record in replay.found)
         finally:

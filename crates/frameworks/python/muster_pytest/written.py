@@ -2,28 +2,31 @@
 
 from __future__ import annotations
 
+import importlib
+
 import pytest
 
 from muster_pytest import together
 
-# Attributes of `config.option` of well-known plugins.
-REPORTS = (
-    "htmlpath",
-    "json_report",
-    "report_log",
-    "allure_report_dir",
-    "cucumber_json_path",
-    "benchmark_json",
-    "benchmark_save",
-    "benchmark_autosave",
-)
+# Attributes of `config.option` of well-known plugins: those that need only the reports of tests, and others.
+JOINED = ("htmlpath", "json_report", "report_log")
+OTHERS = ("allure_report_dir", "cucumber_json_path", "benchmark_json", "benchmark_save", "benchmark_autosave")
+# Older versions cannot add data under other paths.
+COVERAGE_MIN = (7, 0)
 
 
-def options(config: pytest.Config) -> list[str]:
-    """As the user knows them."""
+def header(config: pytest.Config, one_process: bool) -> dict[str, object]:
+    """Whether the ends of all workers can be joined, the options that get whole files by that, and those that do not."""
     option = config.option
-    found = [together.name_of(config, dest) for dest in REPORTS if getattr(option, dest, None)]
-    if getattr(option, "cov_source", None) and not getattr(option, "no_cov", False):
-        found += [f"--cov-report={kind}" for kind in getattr(option, "cov_report", None) or () if kind and not kind.startswith("term")]
-    rewrites = together.rewriting(config)
-    return [*found, rewrites] if rewrites else found
+    joined, others = ([together.name_of(config, dest) for dest in dests if getattr(option, dest, None)] for dests in (JOINED, OTHERS))
+    others += filter(None, [together.rewriting(config)])
+    measures = bool(getattr(option, "cov_source", None)) and not getattr(option, "no_cov", False)
+    if measures:
+        joined += [f"--cov-report={kind}" for kind in option.cov_report or () if kind and not kind.startswith("term")]
+    if one_process or (measures and not can_add_coverage()):
+        return {"writes": joined + others}
+    return {"joins": measures or bool(joined), "joined": joined, "writes": others}
+
+
+def can_add_coverage() -> bool:
+    return bool(importlib.import_module("coverage").version_info >= COVERAGE_MIN)

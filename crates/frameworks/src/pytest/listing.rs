@@ -72,7 +72,13 @@ pub struct Header {
     /// Paths of the suite's own files that were loaded. Empty if the listing process keeps the suite.
     #[serde(deserialize_with = "or_default")]
     pub imported: Vec<String>,
-    /// Options that write reports or snapshots. Empty if the listing process keeps the suite.
+    /// True if pytest should end once more, with the reports and the coverage of all workers.
+    #[serde(deserialize_with = "or_default")]
+    pub joins: bool,
+    /// Options that get their files by that.
+    #[serde(deserialize_with = "or_default")]
+    pub joined: Vec<String>,
+    /// Other options that write reports or snapshots. Empty if the listing process keeps the suite.
     #[serde(deserialize_with = "or_default")]
     pub writes: Vec<String>,
 }

@@ -22,5 +22,7 @@ mod tasks;
 pub use group::GroupBy;
 pub use load_error::load_error;
 pub use plugin::{PLUGIN, install};
-pub use spec::{PLUGIN_ARGUMENT, Suite, expect_shape, expect_test_time, run_in_one_process, runner_spec};
+pub use spec::{
+    PLUGIN_ARGUMENT, Suite, expect_bundles, expect_shape, expect_test_time, run_in_one_process, runner_spec,
+};
 pub use tasks::tasks;

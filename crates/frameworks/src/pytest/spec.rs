@@ -23,6 +23,8 @@ const FAILURES_MAX: &str = "MUSTER_FAILURES_MAX";
 const ONE_PROCESS: &str = "MUSTER_ONE_PROCESS";
 /// Variable for [`expect_shape`].
 const LIST_SHAPE: &str = "MUSTER_LIST_SHAPE";
+/// Variable for [`expect_bundles`].
+const BUNDLE: &str = "MUSTER_BUNDLE";
 
 /// Tests to run, as the user has specified them.
 #[derive(Clone, Debug, Default)]
@@ -84,6 +86,12 @@ pub fn expect_test_time(spec: &mut RunnerSpec, us: u64) {
 pub fn expect_shape(spec: &mut RunnerSpec, shape: &str) {
     spec.env.retain(|variable| variable.key != LIST_SHAPE);
     spec.env.extend((!shape.is_empty()).then(|| EnvVar { key: LIST_SHAPE.into(), value: shape.to_owned().into() }));
+}
+
+/// Decides whether each worker leaves a bundle of its reports and its coverage.
+pub fn expect_bundles(spec: &mut RunnerSpec, wanted: bool) {
+    spec.env.retain(|variable| variable.key != BUNDLE);
+    spec.env.extend(wanted.then(|| EnvVar { key: BUNDLE.into(), value: "1".into() }));
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use muster_proto::layout::{DataDir, SESSION_END_INDEX};
-use muster_proto::session_end::SessionEnd;
+use muster_proto::session_end::{BUNDLE_ATTEMPT, SessionEnd, bundle_beside};
 use muster_proto::v1::{RunnersEnded, TaskRef};
 use tokio::sync::oneshot;
 
@@ -29,11 +29,12 @@ pub(super) fn keep(data: &DataDir, mut ended: RunnersEnded, prepared: Option<Pre
         ended.run = prepared.run;
         prepared.ended
     });
-    let path = data.output(TaskRef::at(ended.run, SESSION_END_INDEX), 0);
+    let [path, bundle] =
+        [0, BUNDLE_ATTEMPT].map(|attempt| data.output(TaskRef::at(ended.run, SESSION_END_INDEX), attempt));
     tokio::task::spawn_blocking(move || {
         if was_started
             && ended.run != 0
-            && let Err(error) = write(&path, &ended)
+            && let Err(error) = write(&path, &bundle, &ended)
         {
             tracing::error!(%error, path = %path.display(), "cannot save how the framework of a run ended");
         }
@@ -42,8 +43,8 @@ pub(super) fn keep(data: &DataDir, mut ended: RunnersEnded, prepared: Option<Pre
     });
 }
 
-/// Writes the file atomically: a reader finds all of it, or no file.
-fn write(path: &Path, ended: &RunnersEnded) -> io::Result<()> {
+/// Writes the file atomically: a reader finds all of it, or no file. The `bundle` is in its place before that.
+fn write(path: &Path, bundle: &Path, ended: &RunnersEnded) -> io::Result<()> {
     let printed = match &ended.output_path[..] {
         [] => Vec::new(),
         output => printed(Path::new(OsStr::from_bytes(output)), ended.output_from)?,
@@ -51,6 +52,13 @@ fn write(path: &Path, ended: &RunnersEnded) -> io::Result<()> {
     let end = SessionEnd { printed, exit_code: ended.exit_code, signal: ended.signal };
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory)?;
+    }
+    let left = bundle_beside(Path::new(OsStr::from_bytes(&ended.output_path)));
+    if left.is_absolute() && left.exists() {
+        std::fs::rename(left, bundle)?;
+    } else if bundle.exists() {
+        // It is of an earlier end, and must not pass for this one's.
+        std::fs::remove_file(bundle)?;
     }
     let new = path.with_extension("new");
     std::fs::write(&new, end.to_bytes())?;
@@ -78,7 +86,12 @@ mod tests {
         std::fs::write(&from, "loading\ncoverage 50 %\n").expect("writable");
         let output_path = from.as_os_str().as_bytes().to_vec().into();
         let ended = RunnersEnded { exit_code: 1, output_path, output_from: 8, ..Default::default() };
-        write(&to, &ended).expect("writable");
+        let bundle = dir.path().join("output/7/bundle");
+        std::fs::write(bundle_beside(&from), "reports").expect("writable");
+        for is_there in [true, false] {
+            write(&to, &bundle, &ended).expect("writable");
+            assert_eq!(bundle.exists(), is_there);
+        }
         let kept = SessionEnd::read(&std::fs::read(&to).expect("it exists")).expect("whole");
         assert_eq!((kept.printed.as_slice(), kept.exit_code, kept.signal), (&b"coverage 50 %\n"[..], 1, 0));
     }

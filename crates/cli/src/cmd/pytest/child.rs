@@ -1,5 +1,5 @@
 //! A child process that lists the tests if another process hosts. The worker of that process would load the suite only
-//! when the first test is about to run.
+//! when the first test is about to run. On a cluster, another such child joins the reports of all workers.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -20,10 +20,14 @@ use crate::host::ProjectDir;
 ///
 /// # Errors
 /// Exit code 5 if the process cannot be started.
-pub(super) fn start(place: &ProjectDir, prepare: &Prepare) -> Result<oneshot::Receiver<RunnersEnded>, Failure> {
+pub(super) fn start(
+    place: &ProjectDir,
+    prepare: &Prepare,
+    role: &str,
+) -> Result<oneshot::Receiver<RunnersEnded>, Failure> {
     let run_id = prepare.context.as_ref().map_or_else(String::new, |context| context.run_id.clone());
-    let mut child = spawn(place, prepare)
-        .map_err(|(what, error)| Failure::collect(format!("cannot list the tests: cannot start {what}: {error}")))?;
+    let mut child = spawn(place, prepare, role)
+        .map_err(|(what, error)| Failure::collect(format!("cannot start {what}: {error}")))?;
     let (mut ended, has_ended) = oneshot::channel();
     tokio::spawn(async move {
         let status = tokio::select! {
@@ -40,7 +44,7 @@ pub(super) fn start(place: &ProjectDir, prepare: &Prepare) -> Result<oneshot::Re
     Ok(has_ended)
 }
 
-fn spawn(place: &ProjectDir, prepare: &Prepare) -> Result<tokio::process::Child, (String, io::Error)> {
+fn spawn(place: &ProjectDir, prepare: &Prepare, role: &str) -> Result<tokio::process::Child, (String, io::Error)> {
     let context = prepare.context.clone().unwrap_or_default();
     let spec = context.runner.clone().unwrap_or_default();
     let os = |bytes: &[u8]| OsStr::from_bytes(bytes).to_owned();
@@ -54,7 +58,7 @@ fn spawn(place: &ProjectDir, prepare: &Prepare) -> Result<tokio::process::Child,
     }
     command.env_clear().current_dir(Path::new(&os(&context.cwd)));
     command.envs(context.env.iter().chain(&spec.env).map(|var| (os(&var.key), os(&var.value))));
-    command.env("MUSTER_RUNNER_ROLE", "collect").env("MUSTER_RUN_ID", &context.run_id);
+    command.env("MUSTER_RUNNER_ROLE", role).env("MUSTER_RUN_ID", &context.run_id);
     command.env("MUSTER_COLLECT_SOCKET", os(&prepare.collect_socket));
     command.stdin(Stdio::null()).stdout(output.try_clone().map_err(failed)?).stderr(output).kill_on_drop(true);
     die_with_us(&mut command);

@@ -54,7 +54,7 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
         Prepare { context: Some(run.clone()), collect_socket: bytes(&socket.0), output_path: bytes(printed.path()) };
     let (ended, stays) = match follow.session.prepare(prepare.clone()).await {
         Some(ended) => (ended, true),
-        None => (child::start(place, &prepare)?, false),
+        None => (child::start(place, &prepare, "collect").map_err(cannot_list)?, false),
     };
     let mut loaded = Loaded { run_id: run.run_id.clone(), printed, ended };
     let reports = &mut follow.reporting.reports;
@@ -89,6 +89,10 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
             Err(stopped.failure(&program.to_string_lossy()))
         }
     }
+}
+
+fn cannot_list(failure: Failure) -> Failure {
+    Failure::collect(format!("cannot list the tests: {failure}"))
 }
 
 /// Reports the end of the process's output.

@@ -1,16 +1,17 @@
 //! Reads how pytest ended on the workers. Each worker keeps this in a file. The file is read through the current
 //! leader, so a change of leaders costs only time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_client::{Backoff, ClientError, Connector, RetryPolicy};
 use muster_frameworks::Framework;
 use muster_proto::session_end::SessionEnd;
-use muster_proto::v1::{CancelReason, Outcome, OutputRequest, RunSummary, RunnersEnded, TaskRow};
+use muster_proto::v1::{AttemptReport, CancelReason, Outcome, OutputRequest, RunSummary, RunnersEnded, TaskRow};
 use muster_report::ends::request;
 use tokio::time::Instant;
 
 use super::super::outputs;
+use super::joint::Joint;
 use super::loaded::{Trouble, trouble};
 use crate::exit_code::{FAILED, INCOMPLETE};
 use crate::host::{Reader, Session};
@@ -21,10 +22,13 @@ use crate::signals::Interrupts;
 /// Workers on which pytest has run tests of a run.
 #[derive(Debug, Default)]
 pub(crate) struct SessionEnds {
-    workers: BTreeSet<String>,
+    /// With the numbers of their tests.
+    workers: BTreeMap<String, BTreeSet<u32>>,
+    /// Set if pytest ends once more, with the reports of all workers.
+    pub(crate) joint: Option<Joint>,
     /// Whether something at the end of pytest can fail the run. If so, the run is not green while an end is unknown.
     pub(crate) must_be_known: bool,
-    /// Options of the run that write files.
+    /// Options of the run whose files stay on the workers.
     writes: Option<String>,
     /// True if the workers delete their files after the run.
     in_copies: bool,
@@ -47,10 +51,16 @@ impl SessionEnds {
             self.writes = (!runner.writes.is_empty()).then(|| sanitise::line(&runner.writes.join(", ")).into_owned());
             self.in_copies = runner.writes_in_copy;
         }
-        let has_run = |outcome| matches!(outcome, Outcome::Passed | Outcome::Failed | Outcome::Skipped);
         for attempt in &row.attempts {
-            if attempt.report.as_ref().is_some_and(|report| has_run(report.outcome())) {
-                self.workers.insert(attempt.worker.clone());
+            match attempt.report.as_ref().map(AttemptReport::outcome) {
+                Some(Outcome::Passed | Outcome::Failed | Outcome::Skipped) => {
+                    self.workers.entry(attempt.worker.clone()).or_default().insert(row.index);
+                }
+                // Without this worker's reports, the joined ones would lack the failure.
+                Some(Outcome::Crashed | Outcome::TimedOut) if self.joint.is_some() => {
+                    self.workers.entry(attempt.worker.clone()).or_default();
+                }
+                _ => {}
             }
         }
     }
@@ -58,7 +68,7 @@ impl SessionEnds {
     /// Adds what follows from the ends of all workers together.
     fn with_all(&self, mut troubles: Vec<Trouble>) -> Vec<Trouble> {
         if let Some(last) = troubles.last_mut().filter(|last| last.code == FAILED && self.workers.len() > 1) {
-            last.line.push_str("; each worker checks such a limit against its own tests only");
+            last.line.push_str("; a worker checks a limit against its own tests only");
         }
         troubles.extend(self.lost_files());
         troubles
@@ -73,8 +83,8 @@ impl SessionEnds {
         Some(Trouble { code: INCOMPLETE, line })
     }
 
-    /// Waits for the end of pytest on every worker, and reports what pytest printed there. Returns the reasons why the
-    /// run is not green, if any.
+    /// Waits for the end of pytest on every worker. Reports what pytest printed there, or here if their reports are joined.
+    /// Returns the reasons why the run is not green, if any.
     pub(crate) async fn finish(
         self,
         session: &Session,
@@ -83,14 +93,19 @@ impl SessionEnds {
         run_id: &str,
     ) -> Vec<Trouble> {
         let until = Instant::now() + FINISH_WAIT_MAX;
+        let mut ends = Vec::new();
+        for worker in self.workers.keys() {
+            ends.push(limited(wait(session, reports, run_id, worker), interrupts, until).await);
+        }
         let mut troubles = Vec::new();
-        for worker in &self.workers {
-            let name = sanitise::line(worker).into_owned();
-            let end = tokio::select! {
-                end = wait(session, reports, run_id, worker) => end,
-                () = interrupts.leave() => Err("the wait was interrupted".to_owned()),
-                () = tokio::time::sleep_until(until) => Err(format!("it takes more than {} s", FINISH_WAIT_MAX.as_secs())),
-            };
+        if let Some(joint) = self.joint.as_ref().filter(|_| !ends.is_empty()) {
+            match self.join(joint, &ends, session, interrupts, reports).await {
+                Ok(troubles) => return troubles.into_iter().chain(self.lost_files()).collect(),
+                Err(why) => troubles.extend(not_joined(joint, &why, reports)),
+            }
+        }
+        for (worker, end) in self.workers.keys().zip(ends) {
+            let name = sanitise::line(worker);
             match end {
                 Ok(end) => troubles.extend(tell(&end, &name, self.must_be_known, reports)),
                 Err(why) => {
@@ -106,10 +121,37 @@ impl SessionEnds {
         self.with_all(troubles)
     }
 
+    /// Ends pytest here with the reports of all workers. A worker's own end counts, too, except for the limit of coverage.
+    async fn join(
+        &self,
+        joint: &Joint,
+        ends: &[Result<SessionEnd, String>],
+        session: &Session,
+        interrupts: &Interrupts,
+        reports: &mut Reports,
+    ) -> Result<Vec<Trouble>, String> {
+        let (mut bundles, mut failed, until) = (Vec::new(), Vec::new(), Instant::now() + FINISH_WAIT_MAX);
+        for ((worker, tests), end) in self.workers.iter().zip(ends) {
+            let name = sanitise::line(worker);
+            let missing = |why: &String| format!("the reports of {name} are missing: {why}");
+            let end = end.as_ref().map_err(missing)?;
+            let fetched = limited(joint.fetch(session, worker, tests.len(), bundles.len()), interrupts, until).await;
+            let bundle = fetched.map_err(|why| missing(&why))?;
+            let is_good = end.exit_code == 0 || end.exit_code == i32::from(FAILED) && bundle.head.below_limit;
+            failed.extend((!is_good).then_some((end, name)));
+            bundles.push(bundle);
+        }
+        let loaded = joint.start(&bundles)?;
+        let mut troubles: Vec<_> =
+            failed.iter().filter_map(|(end, name)| tell(end, name, self.must_be_known, reports)).collect();
+        troubles.extend(loaded.finish(session, interrupts, reports).await);
+        Ok(troubles)
+    }
+
     /// Reports the end of pytest for a run that has already ended.
     pub(crate) async fn show(self, reader: &mut Reader, reports: &mut Reports, run_id: &str) -> Vec<Trouble> {
         let mut troubles = Vec::new();
-        for worker in &self.workers {
+        for worker in self.workers.keys() {
             let name = sanitise::line(worker).into_owned();
             let read = outputs::read(reader, request(run_id, worker)).await;
             match read.as_deref().and_then(SessionEnd::read) {
@@ -119,6 +161,27 @@ impl SessionEnds {
         }
         self.with_all(troubles)
     }
+}
+
+/// Waits for `work` until a time, or until the user does not want to wait any more.
+async fn limited<T>(
+    work: impl Future<Output = Result<T, String>>,
+    interrupts: &Interrupts,
+    until: Instant,
+) -> Result<T, String> {
+    tokio::select! {
+        done = work => done,
+        () = interrupts.leave() => Err("the wait was interrupted".to_owned()),
+        () = tokio::time::sleep_until(until) => Err(format!("it takes more than {} s", FINISH_WAIT_MAX.as_secs())),
+    }
+}
+
+/// Reports that each worker's end stands alone. Returns a trouble if the user has asked for files.
+fn not_joined(joint: &Joint, why: &str, reports: &mut Reports) -> Option<Trouble> {
+    reports.tell(Event::Say(&format!("WARNING cannot join the reports of the workers: {why}")));
+    let options = sanitise::line(&joint.options.join(", ")).into_owned();
+    let line = format!("the files for {options} were not written for all tests: {why}");
+    (!options.is_empty()).then_some(Trouble { code: INCOMPLETE, line })
 }
 
 /// Reports what pytest printed at its end. Returns the reason why the run is not green, if any. On a lost worker pytest

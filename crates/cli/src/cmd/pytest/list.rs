@@ -11,6 +11,7 @@ use muster_proto::v1::{RunContext, RunOptions, TaskSpec};
 
 use super::collect::collect;
 use super::collected::Collected;
+use super::joint::Joint;
 use super::remote::collect_on_worker;
 use super::{quick, suite, verdict};
 use crate::args::RunArgs;
@@ -53,14 +54,10 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     let tasks = pytest::tasks(items, group_by).map_err(|error| Failure::collect(error.to_string()))?;
     let mut headline = verdict::collected(&collected, &done);
     let is_whole_list = matches!(draft.goal, Goal::Run { .. });
-    let writes = if draft.context.place.cluster.is_some() { &header.writes[..] } else { &[] };
+    let writes = plan_end(draft, header).await?;
     if let Some(runner) = &mut draft.options().runner {
         pytest::expect_shape(runner, if is_whole_list { &header.shape } else { "" });
-        (runner.writes, runner.writes_in_copy) = (writes.to_vec(), in_copy && !writes.is_empty());
-    }
-    if !writes.is_empty() {
-        let line = format!("WARNING each worker writes its own files for {}", sanitise::line(&writes.join(", ")));
-        draft.follow().await?.reporting.reports.tell(Event::Say(&line));
+        (runner.writes, runner.writes_in_copy) = (writes.clone(), in_copy && !writes.is_empty());
     }
     if is_whole_list {
         draft.options().groups_pinned = group_by.is_pinned();
@@ -72,6 +69,27 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     }
     let imported = header.imported.iter().map(PathBuf::from).collect();
     Ok(Selected { tasks, headline, imported, ..Selected::default() })
+}
+
+/// Decides whether pytest ends once for all workers of a cluster. Returns the options whose files will stay on the workers.
+async fn plan_end(draft: &mut Draft<'_>, header: &Header) -> Result<Vec<String>, Failure> {
+    let place = draft.context.place.clone();
+    let Some(runner) = draft.options().runner.as_mut().filter(|_| place.cluster.is_some()) else {
+        return Ok(Vec::new());
+    };
+    // This machine may have no Python if a worker has listed the tests.
+    let joins = header.joins && !runner.listed_by_worker;
+    pytest::expect_bundles(runner, joins);
+    let writes = if joins { header.writes.clone() } else { [&header.joined[..], &header.writes].concat() };
+    let options = draft.options().clone();
+    let follow = draft.follow().await?;
+    let context = context_of(&follow.run_id, &options);
+    follow.ends.joint = joins.then(|| Joint { place, context, options: header.joined.clone() });
+    if !writes.is_empty() {
+        let line = format!("WARNING each worker writes its own files for {}", sanitise::line(&writes.join(", ")));
+        follow.reporting.reports.tell(Event::Say(&line));
+    }
+    Ok(writes)
 }
 
 /// Has the suite loaded, with the environment and files that its tests will have.

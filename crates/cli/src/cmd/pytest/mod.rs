@@ -5,6 +5,7 @@ mod child;
 mod collect;
 pub(crate) mod collected;
 mod ends;
+mod joint;
 mod list;
 mod loaded;
 mod quick;

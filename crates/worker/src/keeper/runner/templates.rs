@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use muster_frameworks::pytest;
 use muster_frameworks::runner_protocol::KeeperMessage;
 use muster_proto::Bytes;
+use muster_proto::session_end::{BUNDLE_FILE, bundle_beside};
 use muster_proto::v1::{Prepare, RunContext, RunnerSpec, RunnersEnded, Start, StopCause, keeper_event};
 
 use super::super::attempt::Attempt;
@@ -282,6 +283,13 @@ impl Keeper {
         let error = if loading { pytest::load_error(&template.output_path).ok().flatten() } else { None };
         let error = error.map_or_else(String::new, |error| format!(": {error}"));
         template.stage = Stage::Failed { why: format!("its runner ended {when} ({how}){error}") };
+        // After a runner's failure, this worker's own end must count.
+        if template.runners_exit_code == 0
+            && let Err(error) = std::fs::rename(directory.join(BUNDLE_FILE), bundle_beside(&template.output_path))
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            complain(&format!("cannot keep the reports of run {run_id}: {error}"));
+        }
         remove(&directory);
         let ended = end_of(template, code, signal);
         // A fenced template is not the suite's fault, so the next lease loads the suite again.

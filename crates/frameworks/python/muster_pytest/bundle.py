@@ -1,0 +1,120 @@
+"""On a cluster: the reports and the coverage of one worker, in one file. The submitting command joins those of all workers.
+
+The file has the line `muster-bundle 1 TESTS BELOW_LIMIT`, and then a ZIP archive. It comes from another machine, so reading
+it makes only plain data, and runs no code.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import pickle
+import time
+from typing import TYPE_CHECKING, Any
+
+from muster_pytest import journal, limits, measure, replay
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import pytest
+
+NAME, ABOUT, COVERAGE = "bundle", "about.json", "coverage"
+# Classes that only hold values, and that a pickle cannot change.
+PLAIN = {
+    "builtins": ("set", "frozenset", "complex"),
+    "collections": ("OrderedDict",),
+    "datetime": ("date", "time", "datetime", "timedelta", "timezone"),
+    "decimal": ("Decimal",),
+}
+
+
+def write(config: pytest.Config, directory: str, found: list[replay.Record]) -> None:
+    """In the template of a worker, after pytest has ended."""
+    # Imported here, because that takes time and most runs do not need it.
+    import zipfile
+
+    tests = len({record["began"] for record in found if "began" in record})
+    about = {
+        "cwd": str(config.invocation_params.dir),
+        # The times of records mean nothing on another machine.
+        "boot_ns": time.clock_gettime_ns(time.CLOCK_REALTIME) - time.clock_gettime_ns(time.CLOCK_MONOTONIC),
+        "died": list(journal.died(directory)),
+    }
+    path, measured = os.path.join(directory, NAME), measure.data_file(config)
+    with open(f"{path}.new", "wb") as file:
+        file.write(b"muster-bundle 1 %d %d\n" % (tests, measure.is_below_limit(config)))
+        with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED, compresslevel=1, strict_timestamps=False) as archive:
+            archive.writestr(ABOUT, json.dumps(about))
+            for name in replay.journals(directory):
+                archive.write(os.path.join(directory, name), name)
+            if measured:
+                archive.write(measured, COVERAGE)
+    os.rename(f"{path}.new", path)
+
+
+def read(config: pytest.Config, paths: list[str]) -> tuple[list[replay.Record], list[str]]:
+    """Adds the coverage of these bundles to that of this process. Returns their records, and the tests whose runners died."""
+    import zipfile
+
+    found: list[replay.Record] = []
+    died: list[str] = []
+    for path in paths:
+        with zipfile.ZipFile(path) as archive:
+            if sum(member.file_size for member in archive.infolist()) > limits.BUNDLE_BYTES_MAX:
+                raise ValueError(f"the reports of one worker have more than {limits.BUNDLE_BYTES_MAX} bytes")
+            about = json.loads(archive.read(ABOUT))
+            died += about["died"]
+            here = mapping(about["cwd"], str(config.invocation_params.dir))
+            for name in archive.namelist():
+                if name.endswith(journal.SUFFIX):
+                    with archive.open(name) as file:
+                        found += [moved(record, about["boot_ns"], here) for record in replay.of_runner(config, file, load)]
+                elif name == COVERAGE:
+                    measure.add(config, archive.read(name), here)
+    found.sort(key=lambda record: record["at"])
+    return found, died
+
+
+def mapping(their_cwd: str, own_cwd: str) -> Callable[[str], str]:
+    """Gives the path on this machine for one in a worker's copy of the project."""
+    there, here = their_cwd.split(os.sep), own_cwd.split(os.sep)
+    # Files of the project can be above the working directory.
+    while len(there) > 1 and len(here) > 1 and there[-1] == here[-1]:
+        del there[-1], here[-1]
+    old, new = os.sep.join([*there, ""]), os.sep.join([*here, ""])
+    return lambda path: new + path[len(old) :] if path.startswith(old) else path
+
+
+def moved(record: replay.Record, boot_ns: int, here: Callable[[str], str]) -> replay.Record:
+    """The record with a time of day, and without what names modules to import or objects to change."""
+    if "place" in record:
+        record["place"][0] = here(record["place"][0])
+    record["at"] += boot_ns
+    record["is_foreign"] = True
+    record.pop("beside", None)
+    return record
+
+
+class Unknown:
+    """Stands for an object of any other class, and takes whatever it is given."""
+
+    def __init__(self, *_arguments: object, **_named: object) -> None:
+        pass
+
+    __setstate__ = __setitem__ = __call__ = append = extend = __init__
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} of a worker>"
+
+
+class PlainData(pickle.Unpickler):
+    def find_class(self, module: str, name: str) -> Any:
+        if module.startswith("pathlib"):
+            return lambda *parts: os.path.join("", *parts)
+        return super().find_class(module, name) if name in PLAIN.get(module, ()) else type(name, (Unknown,), {})
+
+
+def load(data: bytes) -> Any:
+    return PlainData(io.BytesIO(data)).load()

@@ -1,0 +1,53 @@
+"""Reports that come from another machine."""
+
+import datetime
+import importlib
+import os
+import pathlib
+import pickle
+
+import pytest
+from keeper import PLUGIN
+
+
+@pytest.fixture
+def bundle(monkeypatch):
+    monkeypatch.syspath_prepend(PLUGIN.parent)
+    return importlib.import_module("muster_pytest.bundle")
+
+
+class Runs:
+    def __init__(self, path):
+        self.path = path
+
+    def __reduce__(self):
+        return os.mkdir, (self.path,)
+
+
+class Own(dict):
+    pass
+
+
+def test_reading_runs_no_code(bundle, tmp_path):
+    own = Own(key=1)
+    own.attribute = 2
+    plain = {"set": {1}, "day": datetime.date(2026, 1, 2), "bytes": b"x"}
+    record = {**plain, "runs": Runs(str(tmp_path / "made")), "own": own, "path": pathlib.Path("/a/b")}
+    loaded = bundle.load(pickle.dumps(record, 5))
+    assert not (tmp_path / "made").exists()
+    assert {key: loaded[key] for key in plain} == plain
+    assert (repr(loaded["own"]), loaded["path"]) == ("<Own of a worker>", "/a/b")
+
+
+@pytest.mark.parametrize(
+    ("there", "here", "path", "mapped"),
+    [
+        ("/w/trees/1/p/tests", "/home/a/p/tests", "/w/trees/1/p/src/m.py", "/home/a/p/src/m.py"),
+        ("/w/trees/1/p", "/home/a/p", "/w/trees/10/p/m.py", "/w/trees/10/p/m.py"),
+        ("/home/a/p", "/home/a/p", "/home/a/p/m.py", "/home/a/p/m.py"),
+        ("/home/a/p", "/home/a/p", "src/m.py", "src/m.py"),
+        ("/mnt/p", "/p", "/mnt/p/m.py", "/p/m.py"),
+    ],
+)
+def test_paths_of_a_copy_are_mapped(bundle, there, here, path, mapped):
+    assert bundle.mapping(there, here)(path) == mapped
