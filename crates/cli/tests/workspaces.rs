@@ -317,6 +317,9 @@ fn go_programs_are_sent_with_files() {
     command.env("GOCACHE", cache).env("GOPROXY", "off").env("GOTOOLCHAIN", "local").env("GOPATH", "/nonexistent");
     command.current_dir(rig.project());
     rig.sandbox.start_command("run", command).wait().exits(0).says("3 selected = 3 passed").says("workspace: ");
+    let mut command = rig.sandbox.muster(format!("{line} -- ./... -update-golden").split(' '));
+    command.current_dir(rig.project());
+    rig.sandbox.start_command("update", command).wait().exits(2).says("-update-golden would change only the workers'");
 }
 
 #[test]

@@ -87,6 +87,16 @@ pub fn has_timeout(words: &[OsString]) -> bool {
     flags.filter_map(flag_of).any(|flag| flag.split('=').next() == Some("timeout"))
 }
 
+/// Returns the flag with which tests write their golden files anew, such as `-update`. Each project names its own.
+pub fn rewriting(words: &[OsString]) -> Option<&str> {
+    const WORDS: [&str; 6] = ["update", "regen", "regenerate", "rewrite", "overwrite", "bless"];
+    words.iter().filter_map(|word| word.to_str()).find(|word| {
+        let flag = flag_of(word).unwrap_or_default();
+        let (name, value) = flag.split_once('=').map_or((flag, None), |(name, value)| (name, Some(value)));
+        is_on(value) && name.split(['-', '_', '.']).any(|part| WORDS.contains(&part))
+    })
+}
+
 impl Arguments {
     /// Reads the arguments after `--`.
     ///

@@ -264,6 +264,9 @@ pub(super) fn still_there(tasks: Vec<TaskSpec>, now: Vec<TaskSpec>) -> (Vec<Task
 /// Same as for [`select`].
 pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result<Selected, Failure> {
     let (place, cwd) = (&draft.context.place, PathBuf::from(std::ffi::OsStr::from_bytes(&draft.options().cwd)));
+    if asked.framework == Framework::Go.name() && draft.copies_files() {
+        go::refuse_rewriting(&asked.words)?;
+    }
     if matches!(draft.goal, Goal::Run { named: false, .. }) {
         draft.connect();
     }
