@@ -6,6 +6,7 @@
 //! are then found only where they begin a line.
 
 use super::go_text::MARKER;
+use super::text::find;
 use super::{Event, Format, Reader};
 
 /// Number of spaces before the reports of subtests in a test's report.
@@ -22,6 +23,8 @@ pub struct GoWrites {
     cut: Vec<u8>,
     /// True if the last line of joined writes belongs to a report.
     in_report: bool,
+    /// True if the next part continues the output of another process.
+    in_copy: bool,
 }
 
 /// Progress of a report that is being written.
@@ -38,7 +41,14 @@ impl GoWrites {
     /// Creates a reader for the beginning of a program's output. Writes longer than `part_bytes` arrive in parts of
     /// that length.
     pub fn new(part_bytes: usize) -> Self {
-        Self { marked: Format::GoMarked.reader(), part_bytes, report: Report::No, cut: Vec::new(), in_report: false }
+        Self {
+            marked: Format::GoMarked.reader(),
+            part_bytes,
+            report: Report::No,
+            cut: Vec::new(),
+            in_report: false,
+            in_copy: false,
+        }
     }
 
     fn report(&mut self, write: &[u8], mut at_line: bool, events: &mut Vec<Event>) {
@@ -56,10 +66,11 @@ impl GoWrites {
     fn joined(&mut self, write: &[u8], events: &mut Vec<Event>) {
         let goes_on = write.len().is_multiple_of(self.part_bytes);
         let text = [&std::mem::take(&mut self.cut), write].concat();
-        let mut is_copy = false;
+        let mut is_copy = std::mem::take(&mut self.in_copy);
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             if goes_on && !line.ends_with(b"\n") && line.len() < self.part_bytes && may_be_of_go(line) {
-                return self.cut.extend_from_slice(line);
+                self.cut.extend_from_slice(line);
+                break;
             }
             let is_report = line.starts_with(b"--- ") || self.in_report && line.trim_ascii_start().starts_with(b"--- ");
             self.in_report = is_report || self.in_report && line.starts_with(b" ");
@@ -70,8 +81,9 @@ impl GoWrites {
             self.marked.read(line, events);
             // Go cannot begin this test now, so a test has printed the output of another process.
             let begins = || events[before..].iter().any(|event| matches!(event, Event::Started { .. }));
-            is_copy |= line.starts_with(b"=== RUN ") && !begins();
+            is_copy |= !line.starts_with(b" ") && find(line, b"=== RUN ").is_some() && !begins();
         }
+        self.in_copy = is_copy && goes_on;
     }
 }
 
@@ -84,6 +96,7 @@ impl Reader for GoWrites {
         }
         self.report = Report::No;
         if is_report(write, self.part_bytes) || is_update(write) {
+            self.in_copy = false;
             self.marked.read(&std::mem::take(&mut self.cut), events);
         }
         if is_report(write, self.part_bytes) {
@@ -190,8 +203,11 @@ mod tests {
     #[test]
     fn printed_run_of_all_tests_ends_none() {
         let child = "=== RUN   TestA\n--- PASS: TestA (0.00s)\n=== RUN   TestB\n--- PASS: TestB (0.00s)\nPASS\n";
-        let writes = ["=== RUN   TestA\n", child, "--- FAIL: TestA (0.00s)\n", "FAIL\n"];
-        assert_eq!(ends(&writes), ["TestA Failed failed"]);
+        let long = child.replacen('\n', &format!("\n{}\n", "x".repeat(PART_BYTES)), 1);
+        for printed in [child.to_owned(), format!("output: {child}"), long] {
+            let writes = ["=== RUN   TestA\n", &printed, "--- FAIL: TestA (0.00s)\n", "FAIL\n"];
+            assert_eq!(ends(&writes), ["TestA Failed failed"]);
+        }
     }
 
     #[test]
