@@ -239,7 +239,7 @@ fn ignored_files_are_sent_or_named() {
                 def test_a(): assert importlib.metadata.version('package') == package.VERSION\n";
     rig.write("test_a.py", test);
     let done = rig.run("run --infra-retries 0").exits(3);
-    done.says("the suite imports it: local.py;").says("ModuleNotFoundError: No module named 'local'");
+    done.says("git ignores them: local.py;").says("ModuleNotFoundError: No module named 'local'");
     rig.write("muster.toml", "[workspace]\ninclude = ['local.py']\n");
     rig.run("run").exits(0).says("1 selected = 1 passed");
 }

@@ -46,8 +46,8 @@ pub(super) fn add_generated(root: &Path, imported: &[PathBuf], listed: &mut BTre
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     (!names.is_empty()).then(|| {
         format!(
-            "not sent, because git ignores it, but the suite imports it: {}{more}; to send it, add it to `include` \
-             under [workspace] in {CONFIG}",
+            "WARNING workers lack files that the suite imports, because git ignores them: {}{more}; to send them, add \
+             them to `include` under [workspace] in {CONFIG}",
             names.join(", ")
         )
     })

@@ -19,8 +19,8 @@ def files() -> list[str]:
     for folder, pattern in patterns:
         found.update(glob.glob(os.path.join(glob.escape(os.path.realpath(folder)), pattern)))
     kept, size = [], 0
-    # The files of tests come last: there may be too many, and git rarely ignores them.
-    for path in sorted(found, key=lambda path: (os.path.basename(path).startswith("test_"), path)):
+    # The files of tests come last: there may be too many, and git rarely ignores them. Names that are not UTF-8 cannot be sent.
+    for path in sorted(filter(str.isprintable, found), key=lambda path: (os.path.basename(path).startswith("test_"), path)):
         size += len(path)
         if size > limits.LISTING_BYTES_MAX:
             break
