@@ -2,9 +2,9 @@
 
 mod support;
 
-use support::Sandbox;
 use support::nodes::Nodes;
 use support::suite::Suite;
+use support::{Done, Sandbox};
 
 /// Makes the session fail at its end if the option `limit` is `high`.
 const CONFTEST: &str = "\
@@ -17,6 +17,13 @@ def pytest_addoption(parser):
     parser.addoption('--limit', default='low')
 ";
 
+/// Runs muster on the cluster, in the sandbox's directory `project`.
+fn on_cluster(sandbox: &Sandbox, nodes: &Nodes, line: &str) -> Done {
+    let mut command = sandbox.muster(format!("--cluster {} {line}", nodes.all()).split_whitespace());
+    command.current_dir(sandbox.path("project"));
+    sandbox.start_command("run", command).wait()
+}
+
 #[test]
 fn failed_session_end_fails_the_run() {
     let Some(python) = support::python::python() else { return };
@@ -26,21 +33,17 @@ fn failed_session_end_fails_the_run() {
     sandbox.write("project/pytest.ini", "[pytest]\n");
     sandbox.write("project/conftest.py", CONFTEST);
     sandbox.write("project/test_a.py", "def test_a(): pass\ndef test_b(): pass\n");
-    let muster = |line: &str| {
-        let mut command = sandbox.muster(line.split(' '));
-        command.current_dir(sandbox.path("project"));
-        sandbox.start_command("run", command).wait()
-    };
+    let muster = |line: &str| on_cluster(&sandbox, &nodes, line);
     let run = |limit: &str| {
         let python = python.display();
-        muster(&format!("run --run-id {limit} --cluster {} --python {python} -- --limit={limit}", nodes.all()))
+        muster(&format!("run --run-id {limit} --python {python} -- --limit={limit}"))
     };
     run("low").exits(0).says("2 selected = 2 passed").does_not_say("pytest's end on w1");
     let done = run("high").exits(1);
     done.says("2 selected = 2 passed").says("too little was covered").says("w1: pytest failed after its last test");
-    let again = muster(&format!("attach high --cluster {}", nodes.all())).exits(1);
+    let again = muster("attach high").exits(1);
     again.says("too little was covered").says("w1: pytest failed after its last test");
-    muster(&format!("attach low --cluster {}", nodes.all())).exits(0);
+    muster("attach low").exits(0);
 }
 
 /// Each of the two tests waits for the other, so they run on different workers.
@@ -66,14 +69,11 @@ fn reports_of_all_workers_are_joined() {
         sandbox.write("project/code_under_test.py", format!("def a():\n    pass\ndef b():\n    pass\n{code}"));
         let (python, meeting) = (python.display(), sandbox.path("meeting"));
         let line = format!(
-            "run --cluster {} --python {python} --group-by none --env MEETING={} -- --cov=code_under_test \
+            "run --python {python} --group-by none --env MEETING={} -- --cov=code_under_test \
              --cov-fail-under=100 --cov-report=term --cov-report=xml {more}",
-            nodes.all(),
             meeting.display()
         );
-        let mut command = sandbox.muster(line.split_whitespace());
-        command.current_dir(sandbox.path("project"));
-        sandbox.start_command("run", command).wait()
+        on_cluster(&sandbox, &nodes, &line)
     };
     run("", "").exits(0).says("Total coverage: 100.00%").does_not_say("pytest's end on").does_not_say("WARNING");
     let report = std::fs::read_to_string(sandbox.path("project/coverage.xml")).expect("it is written here");
@@ -91,11 +91,7 @@ fn run_that_loses_its_files_is_not_green() {
     sandbox
         .write("project/conftest.py", "def pytest_addoption(parser): parser.addoption('--bless', action='store_true')");
     sandbox.write("project/test_a.py", "def test_a(): open('expected', 'w').close()\n");
-    let muster = |line: &str| {
-        let mut command = sandbox.muster(format!("--cluster {} {line}", nodes.all()).split(' '));
-        command.current_dir(sandbox.path("project"));
-        sandbox.start_command("run", command).wait()
-    };
+    let muster = |line: &str| on_cluster(&sandbox, &nodes, line);
     let run = |more: &str| muster(&format!("run --python {} {more} -- --bless", python.display()));
     let lost = "the files for --bless stay on the workers";
     run("--run-id lost").exits(3).says("1 selected = 1 passed").says(lost);
