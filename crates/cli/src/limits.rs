@@ -108,7 +108,7 @@ pub(crate) const FINISH_WAIT_SILENT: Duration = Duration::from_secs(2);
 pub(crate) const FINISH_OUTPUT_BYTES_MAX: u64 = 1 << 20;
 /// The reports and the coverage of one worker, packed.
 pub(crate) const BUNDLE_BYTES_MAX: u64 = 1_000_000_000;
-/// Their first line.
+/// First line of such a bundle.
 pub(crate) const BUNDLE_HEAD_BYTES_MAX: u64 = 100;
 /// Largest output of a failed test that is shown completely. Of a larger output, only the beginning and the end are
 /// shown.

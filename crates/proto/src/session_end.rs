@@ -12,7 +12,7 @@ pub const FORGIVEN: i32 = 86;
 
 /// Name of the file with a worker's reports and coverage, in the directory of a run's runners.
 pub const BUNDLE_FILE: &str = "bundle";
-/// Number of the attempt as whose output a worker keeps that file. The end itself has the number 0.
+/// A worker stores the bundle as the output of this attempt. Attempt 0 is the session's end.
 pub const BUNDLE_ATTEMPT: u32 = 1;
 
 /// Returns the place of a bundle between the keeper and the worker: beside the output of its template.

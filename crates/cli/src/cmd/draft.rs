@@ -101,7 +101,7 @@ impl<'a> Draft<'a> {
         self.plan.as_ref().is_some_and(Plan::copies)
     }
 
-    /// Makes the project's files and these others available to workers, unless that is done.
+    /// Makes the project's files and the `extra` ones available to workers, unless that is done.
     pub(super) async fn send_files(&mut self, extra: Extra) -> Result<(), Failure> {
         let following = self.follow.as_ref().map(|follow| &*follow.session);
         let session = self.pending.as_ref().map(PendingSession::session).or(following);

@@ -88,7 +88,7 @@ def mapping(their_cwd: str, own_cwd: str) -> Callable[[str], str]:
 
 
 def moved(record: replay.Record, boot_ns: int, here: Callable[[str], str]) -> replay.Record:
-    """The record with a time of day, and without what names modules to import or objects to change."""
+    """Converts times and paths for this machine, and keeps the record from changing its modules."""
     if "place" in record:
         record["place"][0] = here(record["place"][0])
     record["at"] += boot_ns

@@ -61,8 +61,9 @@ class Context:
         # How long all tests took together in the last run; 0 if that is not known.
         self.test_s = int(given.get("MUSTER_TEST_MS") or 0) / 1000
         self.list_shape = given.get("MUSTER_LIST_SHAPE", "")
-        # The template leaves a bundle of its reports; and for the role `report`, the paths of all bundles, as JSON.
+        # Whether the template writes a bundle of its reports.
         self.bundles = bool(given.get("MUSTER_BUNDLE")) and self.role in ("template", "runner")
+        # For the role `report`: the paths of all bundles, as JSON.
         self.to_join = given.get("MUSTER_BUNDLES", "")
         # After so many failures the session is over, as pytest's --maxfail has it; 0: as that says. None: a test that fails may
         # be tried again, and only muster knows.

@@ -109,7 +109,7 @@ class Journal:
             # Who this is, before anything else.
             self.append({"worker": dict(self.config.workerinput)})
         if self.bundled:
-            # By these the submitting command knows that no reports are missing.
+            # The submitting command counts these records to notice missing reports.
             self.append({"began": name})
         self.name = name
         if self.flight is not None:

@@ -66,7 +66,7 @@ def be_quiet(controller):
 
 
 def data_file(config):
-    """Where all that was measured is, after pytest has ended; empty if nothing was."""
+    """Path of the combined coverage data after pytest has ended; empty if there is none."""
     plugin = plugin_of(config)
     path = plugin.cov_controller.cov.config.data_file if plugin is not None else ""
     return path if os.path.exists(path) else ""
@@ -78,7 +78,7 @@ def is_below_limit(config):
 
 
 def add(config, data, map_path):
-    """Has pytest-cov combine the data file of a worker with its own. `map_path` gives the path here for one there."""
+    """Has pytest-cov combine the data file of a worker with its own. `map_path` converts the worker's paths."""
     import coverage
 
     own = plugin_of(config).cov_controller.combining_cov.config.data_file

@@ -16,7 +16,7 @@ COVERAGE_MIN = (7, 0)
 
 
 def header(config: pytest.Config, one_process: bool) -> dict[str, object]:
-    """Whether the ends of all workers can be joined, the options that get whole files by that, and those that do not."""
+    """The fields `joins`, `joined` and `writes` of the listing (docs/runner-protocol.md)."""
     option = config.option
     joined, others = ([together.name_of(config, dest) for dest in dests if getattr(option, dest, None)] for dests in (JOINED, OTHERS))
     others += filter(None, [together.rewriting(config)])

@@ -75,7 +75,7 @@ pub struct Header {
     /// True if pytest should end once more, with the reports and the coverage of all workers.
     #[serde(deserialize_with = "or_default")]
     pub joins: bool,
-    /// Options that get their files by that.
+    /// Options whose files are written at that end.
     #[serde(deserialize_with = "or_default")]
     pub joined: Vec<String>,
     /// Other options that write reports or snapshots. Empty if the listing process keeps the suite.

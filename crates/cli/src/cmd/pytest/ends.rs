@@ -22,7 +22,7 @@ use crate::signals::Interrupts;
 /// Workers on which pytest has run tests of a run.
 #[derive(Debug, Default)]
 pub(crate) struct SessionEnds {
-    /// With the numbers of their tests.
+    /// Indices of the tests that each worker ran, by its name.
     workers: BTreeMap<String, BTreeSet<u32>>,
     /// Set if pytest ends once more, with the reports of all workers.
     pub(crate) joint: Option<Joint>,
@@ -65,8 +65,8 @@ impl SessionEnds {
         }
     }
 
-    /// Adds what follows from the ends of all workers together.
-    fn with_all(&self, mut troubles: Vec<Trouble>) -> Vec<Trouble> {
+    /// Completes the troubles of ends that were not joined: explains a failed limit, and adds lost files.
+    fn without_join(&self, mut troubles: Vec<Trouble>) -> Vec<Trouble> {
         if let Some(last) = troubles.last_mut().filter(|last| last.code == FAILED && self.workers.len() > 1) {
             last.line.push_str("; a worker checks a limit against its own tests only");
         }
@@ -118,7 +118,7 @@ impl SessionEnds {
                 }
             }
         }
-        self.with_all(troubles)
+        self.without_join(troubles)
     }
 
     /// Ends pytest here with the reports of all workers. A worker's own end counts, too, except for the limit of coverage.
@@ -159,7 +159,7 @@ impl SessionEnds {
                 None => reports.tell(Event::Say(&format!("WARNING there is no record of how pytest ended on {name}"))),
             }
         }
-        self.with_all(troubles)
+        self.without_join(troubles)
     }
 }
 
@@ -176,7 +176,7 @@ async fn limited<T>(
     }
 }
 
-/// Reports that each worker's end stands alone. Returns a trouble if the user has asked for files.
+/// Warns that the reports could not be joined. Returns a trouble if the user has asked for files.
 fn not_joined(joint: &Joint, why: &str, reports: &mut Reports) -> Option<Trouble> {
     reports.tell(Event::Say(&format!("WARNING cannot join the reports of the workers: {why}")));
     let options = sanitise::line(&joint.options.join(", ")).into_owned();

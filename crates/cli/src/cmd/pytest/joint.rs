@@ -17,12 +17,12 @@ use super::loaded::{Loaded, Printed};
 use crate::host::{ProjectDir, Session};
 use crate::limits::{BUNDLE_BYTES_MAX, BUNDLE_HEAD_BYTES_MAX};
 
-/// What is needed to load the suite here once more.
+/// Settings of the local pytest process that joins the reports of all workers.
 #[derive(Debug)]
 pub(crate) struct Joint {
     pub(super) place: ProjectDir,
     pub(super) context: RunContext,
-    /// Options whose files are written then.
+    /// Options whose files this process writes, such as `--html`.
     pub(super) options: Vec<String>,
 }
 
@@ -33,7 +33,7 @@ pub(super) struct Bundle {
 }
 
 impl Joint {
-    /// Fetches the bundle of a worker that has ended, and has run so many `tests`. `number` is unique in the run.
+    /// Fetches the bundle of a worker. It must cover at least `tests` tests. `number` makes its file name unique.
     ///
     /// # Errors
     /// Returns why there is no complete bundle, for people.
@@ -61,9 +61,9 @@ impl Joint {
         File::open(file.path())
             .and_then(|file| file.take(BUNDLE_HEAD_BYTES_MAX).read_to_end(&mut head))
             .map_err(unusable)?;
-        let head = BundleHead::read(&head).ok_or("it has kept none, or the cluster has an older version of muster")?;
+        let head = BundleHead::read(&head).ok_or("the worker kept no reports, or the cluster runs an older muster")?;
         if head.tests < tests {
-            return Err(format!("it has those of only {} of its {tests} tests", head.tests));
+            return Err(format!("the worker has reports for only {} of its {tests} tests", head.tests));
         }
         Ok(Bundle { file, head })
     }
@@ -93,7 +93,7 @@ struct Download {
 }
 
 impl Download {
-    /// Reads to the end. The inner error is one that another try would not mend.
+    /// Reads to the end. The outer error may be retried; the inner one is final.
     async fn go_on(&mut self, session: &Session, asked: &OutputRequest) -> Result<Result<(), String>, ClientError> {
         let mut output = session.connect().await?.output(OutputRequest { offset: self.bytes, ..asked.clone() }).await?;
         while let Some(more) = output.next().await? {
