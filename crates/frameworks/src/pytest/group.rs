@@ -45,20 +45,26 @@ impl GroupBy {
 
     fn key<'a>(self, item: &'a Item) -> Option<Key<'a>> {
         let marked = (!item.mark.is_empty()).then_some(Key::Mark(&item.mark));
-        let class = || (!item.class.is_empty()).then_some(Key::Class(&item.file, &item.class));
+        let file = collected_in(item);
+        let class = || (!item.class.is_empty()).then_some(Key::Class(file, &item.class));
         match self {
             Self::None => None,
-            Self::File => Some(Key::File(&item.file)),
-            Self::Class => Some(class().unwrap_or(Key::File(&item.file))),
+            Self::File => Some(Key::File(file)),
+            Self::Class => Some(class().unwrap_or(Key::File(file))),
             Self::Mark => marked,
             Self::Suite => Some(Key::Suite),
             Self::Auto => marked.or_else(class).or_else(|| match item.scope {
                 Scope::Function | Scope::Class => None,
-                Scope::Module => Some(Key::File(&item.file)),
-                Scope::Package => Some(Key::Package(item.file.rsplit_once('/').map_or("", |(dir, _)| dir))),
+                Scope::Module => Some(Key::File(file)),
+                Scope::Package => Some(Key::Package(file.rsplit_once('/').map_or("", |(dir, _)| dir))),
             }),
         }
     }
+}
+
+/// Returns the file in which pytest has found a test. An inherited or imported test is defined in another one.
+fn collected_in(item: &Item) -> &str {
+    item.item.split_once("::").map(|(file, _)| file).filter(|file| !file.is_empty()).unwrap_or(&item.file)
 }
 
 /// Property that the tests of a group have in common.
@@ -122,6 +128,14 @@ mod tests {
         let whole = |number| WHOLE_GROUP_MIN + number;
         let expected = [0, whole(1), whole(2), whole(3), 4, whole(5), 6, whole(2), 0];
         assert_eq!(groups(&items(), GroupBy::Auto), expected);
+    }
+
+    #[test]
+    fn inherited_tests_belong_to_their_heir() {
+        let of = |name: &str, file| Item { item: name.into(), ..item(file, "C", Scope::Function, "") };
+        let items = [of("a.py::C::base", "base.py"), of("a.py::C::own", "a.py"), of("b.py::C::base", "base.py")];
+        assert_eq!(groups(&items, GroupBy::Auto), [1, 1, 2].map(|number| WHOLE_GROUP_MIN + number));
+        assert_eq!([GroupBy::File, GroupBy::Class].map(|by| groups(&items, by)), [[1, 1, 2]; 2]);
     }
 
     #[test]
