@@ -326,6 +326,16 @@ fn test_main_runs_without_selected_tests() {
 }
 
 #[test]
+fn init_runs_without_selected_tests() {
+    for (init, exit, counts) in [("os.Exit(3)", 1, "1 passed + 1 failed"), ("os.Getpid()", 0, "1 selected = 1 passed")]
+    {
+        let code = format!("func TestB(t *testing.T) {{ t.Fail() }}\nfunc init() {{ {init} }}");
+        let Some(done) = run_code(&code, "", "-run Other") else { return };
+        done.exits(exit).says(counts);
+    }
+}
+
+#[test]
 fn failure_of_a_second_round_is_named() {
     let code = "var second bool\nfunc TestA(t *testing.T) { if second { t.Fatal(\"the reason\") } }\n\
                 func TestB(t *testing.T) {}\nfunc TestMain(m *testing.M) { m.Run(); second = true; m.Run() }";

@@ -16,8 +16,11 @@ use crate::process;
 /// Returns the selected tests, in Go's order.
 pub(super) fn list(start: &Start, arguments: &Arguments) -> Result<Vec<String>, String> {
     let (meant, skipped) = (arguments.listed(), arguments.skipped());
-    if let Some(tests) = named(start, &meant, skipped.as_deref()) {
-        return Ok(tests);
+    match named(start, &meant, skipped.as_deref()) {
+        // Go starts such a program, too, and its `init` may fail.
+        Some(tests) if tests.is_empty() && !has_main(start) => return ask(start, "^$").map(|_| tests),
+        Some(tests) => return Ok(tests),
+        None => {}
     }
     let mut tests = ask(start, &meant)?;
     if let Some(skipped) = skipped {
