@@ -1,8 +1,11 @@
 """The list of tests, as the template or a collecting process sends it."""
 
 import platform
+from types import FunctionType
 
 import pytest
+from _pytest.compat import get_real_func
+from _pytest.unittest import TestCaseFunction
 
 from muster_pytest import limits, order, outcome, reordered, scopes, wire
 
@@ -60,7 +63,7 @@ class Listing:
         self.tests[name] = test
 
     def rows(self):
-        known, places = scopes.Scopes(), {}
+        known, files = scopes.Scopes(), {}
         found = (reordered.remembered(self.config, key) for key in (reordered.FILES, reordered.BEHIND_ALL))
         ordered = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)], *found)
         for name, test in self.tests.items():
@@ -68,12 +71,20 @@ class Listing:
                 row = {"item": name, "file": test.file, "line": test.line, "scope": "function", "class": "", "mark": ""}
                 row["skipped"] = test.skipped
             else:
-                # Finding a place is slow, and all parameters of a function share it.
-                key = (id(test.parent), test.originalname) if type(test) is pytest.Function else name
-                path, line = places[key] = places.get(key) or self.places.of_item(test)
+                path, line = self.place(test, files)
                 row = {"item": name, "file": path, "line": line, "scope": known.widest(test)}
                 row["class"], row["mark"], row["skipped"] = scopes.class_name(test), ordered.get(test) or scopes.group(test), ""
             yield row
+
+    def place(self, test: pytest.Item, files: dict[str, str]) -> tuple[str, int]:
+        """pytest is slow to find a place, and no test runs meanwhile. So it is asked once for each file of ordinary functions."""
+        function = get_real_func(test.function) if type(test) in (pytest.Function, TestCaseFunction) else None
+        if type(function) is not FunctionType or hasattr(function, "place_as") or "location" in vars(test):
+            return self.places.of_item(test)
+        code = function.__code__
+        if code.co_filename not in files:
+            files[code.co_filename] = self.places.of_item(test)[0]
+        return files[code.co_filename], code.co_firstlineno
 
     def problems(self):
         for nodeid, report in self.failed.items():

@@ -1,6 +1,6 @@
 """What a test shares with others: the widest scope of its fixtures, its class and its group."""
 
-import unittest
+import sys
 
 import pytest
 
@@ -59,7 +59,7 @@ def prepares_class(cls):
     """Whether a TestCase has a setUpClass or tearDownClass of its own: all have one that does nothing."""
     for name in ("setUpClass", "tearDownClass"):
         method = getattr(getattr(cls, name, None), "__func__", None)
-        if method is not None and method is not getattr(unittest.TestCase, name).__func__:
+        if method is not None and method is not getattr(sys.modules["unittest"].TestCase, name).__func__:
             return True
     return False
 

@@ -1,5 +1,6 @@
 """What a listing says of a suite."""
 
+import json
 import sys
 
 import pytest
@@ -15,6 +16,37 @@ def test_items_come_in_pytests_order_with_their_places(suite, keeper):
     assert (row(keeper, "test_b.py::test_1")["file"], row(keeper, "test_b.py::test_1")["line"]) == ("test_b.py", 4)
     done = keeper.said("done")
     assert (done["items"], done["problems"], done["deselected"], done["fork"]) == (3, 0, 0, True)
+
+
+def test_places_are_those_of_pytest(suite, keeper):
+    suite(
+        base="def bare(test): return lambda: test()\nclass Base:\n    def test_inherited(self): pass",
+        conftest="""
+        import json
+        def pytest_sessionfinish(session):
+            with open("places", "w") as file:
+                json.dump([[item.location[0], item.location[1] + 1] for item in session.items], file)
+        """,
+        test_a="""
+        import functools, unittest.mock, pytest, base
+        def test_first(): pass
+        @unittest.mock.patch("os.sep")
+        @pytest.mark.parametrize("n", [1, 2])
+        def test_wrapped(sep, n): pass
+        @base.bare
+        def test_replaced(): pass
+        def test_elsewhere(): pass
+        test_elsewhere.place_as = base.bare
+        test_partial = functools.partial(test_first)
+        class TestCase(base.Base, unittest.TestCase):
+            def test_own(self): pass
+            @staticmethod
+            def test_static(): pass
+        """,
+    )
+    assert len(keeper.load()) == 9
+    keeper.finish()
+    assert [[row["file"], row["line"]] for row in keeper.rows()] == json.loads((suite.folder / "places").read_text())
 
 
 def test_places_are_relative_to_where_pytest_was_called(suite, keeper):
