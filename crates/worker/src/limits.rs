@@ -21,7 +21,7 @@ pub(crate) const WATCH_MS: u64 = 1_000;
 /// wakes the worker, the coordinator and the log. The ends are already in the spool.
 pub(crate) const DELIVER_WAIT_MS: u64 = 5;
 /// The same while `DELIVER_DEEP_PER_SLOT_MIN` tests of a suite wait for each slot.
-pub(crate) const DELIVER_DEEP_WAIT_MS: u64 = 20;
+pub(crate) const DELIVER_DEEP_WAIT_MS: u64 = 50;
 pub(crate) const DELIVER_DEEP_PER_SLOT_MIN: usize = 64;
 /// Minimum number of waiting attempts per slot. With fewer, the keeper reports at once, so that it gets more attempts
 /// in time.

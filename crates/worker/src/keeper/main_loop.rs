@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
 use std::io;
 
-use muster_proto::v1::{KeeperStarted, Start, StopCause, keeper_event};
+use muster_proto::v1::{KeeperStarted, Outcome, Start, StopCause, keeper_event};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::Signal;
 
@@ -373,6 +373,10 @@ impl Keeper {
             }
             fail::fail_point!("keeper_after_spool");
             for exited in self.ended.drain(..) {
+                if exited.reported() == Outcome::Failed {
+                    // It may end the run, and other tests start until the coordinator knows.
+                    self.deliver_at_ms = Some(0);
+                }
                 self.link.push(keeper_event::Kind::Exited(exited))?;
             }
         }
@@ -385,8 +389,9 @@ impl Keeper {
         if busy && self.link.wants_to_write() {
             let is_deep = self.waiting() - self.queue.len() >= self.slots.len() * DELIVER_DEEP_PER_SLOT_MIN;
             let wait_ms = if is_deep { DELIVER_DEEP_WAIT_MS } else { DELIVER_WAIT_MS };
-            let at = *self.deliver_at_ms.get_or_insert(now.monotonic_ms + wait_ms);
+            let at = self.deliver_at_ms.unwrap_or(u64::MAX).min(now.monotonic_ms + wait_ms);
             if now.monotonic_ms < at {
+                self.deliver_at_ms = Some(at);
                 return Ok(());
             }
         }
