@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs pytest, pytest-xdist and muster on real suites, in turns, and prints wall and processor times.
 
-    tools/bench/pytest_suites.py [--muster PATH] [--rounds 3] [--json FILE] [--work DIR] [SUITE ...]
+    tools/bench/pytest_suites.py [--muster PATH] [--rounds 3] [--fresh] [--json FILE] [--work DIR] [SUITE ...]
 
 The suites are those of pytest in suites.toml. In each round every contender runs once, one after another, so that a slow phase
 of the machine meets all of them; the table has medians. "Best possible" is collecting once plus half of the rest. Processor time
@@ -12,6 +12,7 @@ with venv, and PyPI (the first time). Run by root, the tests have no network but
 
 import dataclasses
 import json
+import shutil
 import statistics
 import subprocess
 import sys
@@ -75,9 +76,11 @@ class Figures:
                 yield f"{self.suite}: {name} takes {self.over_xdist(name):.2f} times the better xdist mode, limit {XDIST_MAX}"
 
 
-def run(ready: suites.Prepared, contender: str, muster: str) -> tuple[measured.Measured, results.Results]:
+def run(ready: suites.Prepared, contender: str, muster: str, fresh: bool = False) -> tuple[measured.Measured, results.Results]:
     """Runs a contender once."""
     ready.report.unlink(missing_ok=True)
+    for compiled in list(ready.at.rglob("__pycache__")) if fresh else ():
+        shutil.rmtree(compiled)
     if contender == FIRST:
         ready.forget()
     if contender in (FIRST, AGAIN):
@@ -90,7 +93,7 @@ def run(ready: suites.Prepared, contender: str, muster: str) -> tuple[measured.M
     return measured.run(argv, ready.at, ready.env, log, LIMIT_S), results.of_junit(ready.report)
 
 
-def measure(suite: suites.Suite, work: Path, muster: str, rounds: int) -> Figures:
+def measure(suite: suites.Suite, work: Path, muster: str, rounds: int, fresh: bool) -> Figures:
     """Runs all contenders in turns."""
     ready = suites.Prepared(suite, work)
     ready.renew()
@@ -103,7 +106,7 @@ def measure(suite: suites.Suite, work: Path, muster: str, rounds: int) -> Figure
     for _ in range(rounds):
         again = expected
         for name, taken in walls.items():
-            ended, found = run(ready, name, muster)
+            ended, found = run(ready, name, muster, fresh)
             taken.append(ended.wall_s)
             cpus[name].append(ended.cpu_s)
             if name == PLAIN:
@@ -137,6 +140,7 @@ def conclude(rows: list[Figures]) -> bool:
 def main() -> None:
     options = common.parser(__doc__ or "", "suites")
     options.add_argument("--rounds", type=int, default=3)
+    options.add_argument("--fresh", action="store_true", help="remove the project's bytecode before each run, as in a fresh checkout")
     options.add_argument("--json", type=Path, metavar="FILE", help="write the figures there, too")
     every = suites.table("pytest")
     args = common.parse(options, every)
@@ -146,7 +150,7 @@ def main() -> None:
     rows, broken = [], 0
     for name in args.suites:
         try:
-            rows.append(measure(every[name], args.work, args.muster, args.rounds))
+            rows.append(measure(every[name], args.work, args.muster, args.rounds, args.fresh))
         except (OSError, ValueError, subprocess.SubprocessError) as error:
             broken += 1
             print(f"{name} cannot be measured: {error}", file=sys.stderr)

@@ -27,6 +27,8 @@ run: tests may have changed either.
     heap.py         finds its objects, such as files with buffered data
     owners.py       plugins that have started a process or made a file
     garbage.py      saves garbage collections
+    rewritten.py    keeps modules as pytest has rewritten them
+    ahead.py        ... and has other processors rewrite them
     handover.py     what runners that load the suite themselves are told
 
     child.py        turns a process into the runner of a slot

@@ -42,6 +42,7 @@ def run(arguments):
         plugin.message = str(error)
         sys.stderr.write(f"ERROR: {error}\n")
         code = 4
+    plugin.stop_rewriting()
     if plugin.held is not None:
         plugin.held.release()
     if plugin.runner is not None:

@@ -54,6 +54,8 @@ class Context:
         self.run = given.get("MUSTER_RUN_ID") or "muster"
         self.slot = int(given.get("MUSTER_SLOT") or 0)
         self.slots = int(given.get("MUSTER_SLOTS") or 1)
+        # For loading the suite. A process without a keeper has no slots.
+        self.processors = self.slots if self.socket else os.cpu_count() or 1
         self.only_worker = bool(given.get("MUSTER_ONLY_WORKER"))
         # No other process will run tests of the suite.
         self.one_slot = given.get("MUSTER_SLOTS") == "1" and self.only_worker

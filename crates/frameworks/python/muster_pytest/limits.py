@@ -53,6 +53,16 @@ LEFT_END_S = 1.0
 LEFT_TOLD_MAX = 10
 # New objects after which the garbage collector runs while the suite is loaded.
 LOADING_OBJECTS = 100_000
+# Of the cache of rewritten modules; the oldest files go first.
+REWRITTEN_BYTES_MAX = 256 << 20
+REWRITTEN_FILES_MAX = 50_000
+# How long to wait for another process that rewrites the same module.
+REWRITE_WAIT_MS = 10_000
+# Processes that rewrite modules ahead: one for so much source, and at most so many.
+HELPER_SOURCE_BYTES = 10_000
+HELPERS_MAX = 16
+# Directory entries that are searched for such modules.
+HELPER_ENTRIES_MAX = 20_000
 # The connection lives at or above this descriptor, where the limit of the process allows it.
 DESCRIPTOR_MIN = 500
 # Most tests that are given at once.

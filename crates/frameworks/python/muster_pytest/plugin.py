@@ -9,7 +9,9 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, terminal, together, wire, written
+from muster_pytest.ahead import Helpers
 from muster_pytest.listing import Listener, Listing
+from muster_pytest.rewritten import Cache
 from muster_pytest.runner import Runner
 from muster_pytest.template import Template, gone
 
@@ -27,6 +29,10 @@ class Plugin:
         self.seeded = forking.Seeded()
         self.loading = garbage.Loading()
         self.loading.start()
+        self.rewritten = Cache()
+        self.helpers = Helpers(self.rewritten)
+        if not context.one_slot:
+            self.rewritten.start()
         self.loops = loops.Loops(self.loading)
         self.around = loops.Around(self.loops, self.list_and_serve)
         self.connection = None
@@ -70,6 +76,7 @@ class Plugin:
             # Workers that share a directory would erase and combine each other's data.
             os.environ["COVERAGE_FILE"] = os.path.join(self.context.directory, ".coverage")
         if self.context.role != "runner":
+            self.helpers.start(early_config, self.context.processors - 1)
             self.watch.watch_config(early_config)
         self.note_failure((yield))
 
@@ -139,8 +146,13 @@ class Plugin:
     def pytest_deselected(self, items):
         self.listing.deselected += len(items)
 
+    def stop_rewriting(self) -> None:
+        self.helpers.stop()
+        self.rewritten.stop()
+
     @pytest.hookimpl(trylast=True)
     def pytest_collection_finish(self, session):
+        self.stop_rewriting()
         # Registered last, so that it is called first.
         if not session.config.pluginmanager.is_registered(self.around):
             session.config.pluginmanager.register(self.around)
@@ -171,6 +183,7 @@ class Plugin:
         """`looped`: why another loop runs the tests; empty if none does."""
         going_on = session.config.option.continue_on_collection_errors
         role, failed = self.context.role, self.has_failed(session)
+        self.stop_rewriting()
         self.watch.stop()
         self.seeded.stop()
         self.listing.name_tests(session.items, going_on)

@@ -206,6 +206,7 @@ class Keeper:
         adopt_orphans()
         self.suite = Path(suite)
         self.python = python
+        self.plugin = PLUGIN
         self.home = Path(tempfile.mkdtemp(prefix="keeper-"))
         (self.home / "run").mkdir()
         self.listener = self.listen("keeper")
@@ -276,7 +277,7 @@ class Keeper:
         given.update(env or {})
         with open(self.home / f"printed-{self.numbers}", "wb") as printed:
             process = subprocess.Popen(
-                [self.python, str(PLUGIN), *arguments],
+                [self.python, str(self.plugin), *arguments],
                 cwd=self.suite,
                 env=given,
                 stdin=subprocess.DEVNULL,

@@ -12,6 +12,9 @@ pub const PLUGIN: &str = "pytest";
 /// Folder that Python executes: the one with `__main__.py`.
 const ENTRY: &str = "muster_pytest";
 
+/// Folder in which the plugin keeps modules as pytest has rewritten them. Without it, the plugin keeps none.
+const REWRITTEN: &str = "rewritten";
+
 // `FILES` contains the name and text of each file. `build.rs` generates it.
 include!(concat!(env!("OUT_DIR"), "/pytest_plugin.rs"));
 
@@ -23,6 +26,7 @@ include!(concat!(env!("OUT_DIR"), "/pytest_plugin.rs"));
 /// Fails if `dir` cannot be created or written.
 pub fn install(dir: &Path) -> io::Result<PathBuf> {
     let home = dir.join(format!("{PLUGIN}-{:032x}", digest()));
+    fs::create_dir_all(dir.join(REWRITTEN))?;
     if !is_whole(&home) {
         let beside = dir.join(format!(".{PLUGIN}-{}-{:016x}", std::process::id(), unique()));
         let written = write_all(&beside).and_then(|()| put_in_place(&beside, &home));
@@ -91,7 +95,7 @@ mod tests {
         let written = time();
         assert_eq!(install(&deep).expect("writable"), first);
         assert_eq!(time(), written);
-        assert_eq!(fs::read_dir(&deep).expect("readable").count(), 1);
+        assert_eq!(fs::read_dir(&deep).expect("readable").count(), 2, "the files and the cache");
     }
 
     #[test]
@@ -103,7 +107,7 @@ mod tests {
         fs::write(home.join(name), "cut o").expect("writable");
         assert_eq!(install(dir.path()).expect("writable"), entry);
         assert_eq!(fs::read_to_string(home.join(name)).expect("it is there"), text);
-        assert_eq!(fs::read_dir(dir.path()).expect("readable").count(), 1);
+        assert_eq!(fs::read_dir(dir.path()).expect("readable").count(), 2, "the files and the cache");
     }
 
     #[test]
@@ -114,6 +118,6 @@ mod tests {
             all.into_iter().map(|thread| thread.join().expect("no panic")).collect()
         });
         assert!(paths.iter().all(|path| *path == paths[0] && path.exists()));
-        assert_eq!(fs::read_dir(dir.path()).expect("readable").count(), 1);
+        assert_eq!(fs::read_dir(dir.path()).expect("readable").count(), 2, "the files and the cache");
     }
 }

@@ -1,0 +1,101 @@
+"""Rewrites test modules on the other slots' processors while the template collects.
+
+The helpers only fill the cache, and run no code of the suite. They begin at the end of the list, and so meet the template.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import os
+import signal
+import sys
+from fnmatch import fnmatch
+from itertools import islice
+from pathlib import Path
+from typing import TYPE_CHECKING, NoReturn
+
+from muster_pytest import forking, limits, opened
+from muster_pytest.rewritten import Cache, rewrite
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    import pytest
+
+_exit, _kill, _waitpid = os._exit, os.kill, os.waitpid
+
+
+class Helpers:
+    def __init__(self, cache: Cache) -> None:
+        self.cache = cache
+        self.pids: list[int] = []
+
+    def start(self, config: pytest.Config, most: int) -> None:
+        """Call before any conftest is loaded: a fork then copies nothing of the suite. After an error, only time is lost."""
+        if most < 1 or not self.cache.is_on or getattr(config.known_args_namespace, "assertmode", "") != "rewrite":
+            return
+        with contextlib.suppress(OSError):
+            paths = [path for path in modules(config) if not self.is_known(path, config)]
+            # The template needs the first one at once.
+            size = sum(path.stat().st_size for path in paths[1:])
+            count = min(most, len(paths) - 1, size // limits.HELPER_SOURCE_BYTES, limits.HELPERS_MAX)
+            # Another thread could hold a lock for ever in the child.
+            if count < 1 or len(os.listdir("/proc/self/task")) > 1 or not self.cache.is_pristine():
+                return
+            self.cache.has_grown = True
+            for _ in range(count):
+                self.pids.append(forking.fork() or self.work(reversed(paths), config))
+
+    def is_known(self, path: Path, config: pytest.Config) -> bool:
+        pyc = rewrite.get_cache_dir(path) / (path.stem + rewrite.PYC_TAIL)
+        return pyc.exists() or self.cache.entry(path, config).exists()
+
+    def work(self, paths: Iterable[Path], config: pytest.Config) -> NoReturn:
+        try:
+            # A collection would run finalizers of the template's garbage a second time.
+            gc.freeze()
+            sys.settrace(None)
+            os.closerange(3, max(opened.descriptors(), default=0) + 1)
+            for path in paths:
+                if not self.is_known(path, config):
+                    self.cache.obtain(path, config, wait_ms=0)
+        finally:
+            _exit(0)
+
+    def stop(self) -> None:
+        while self.pids:
+            pid = self.pids.pop()
+            # The suite may have reaped it, and then the id can be another process's.
+            with contextlib.suppress(ChildProcessError):
+                if not _waitpid(pid, os.WNOHANG)[0]:
+                    _kill(pid, signal.SIGKILL)
+                    _waitpid(pid, 0)
+
+
+def modules(config: pytest.Config) -> list[Path]:
+    """Guesses which files pytest will import as test modules, in its order."""
+    # `getini` would keep values that a conftest can still change.
+    patterns, skipped, default = map(config._getini, ("python_files", "norecursedirs", "testpaths"))
+    options, here = config.known_args_namespace, config.invocation_params.dir
+    named = options.file_or_dir or (default if here == config.rootpath else []) or ["."]
+    ignored = {os.path.normpath(here / path) for path in options.ignore or ()}
+
+    def below(directory: str) -> Iterator[str]:
+        entries = sorted(os.scandir(directory), key=lambda entry: entry.name)
+        if any(entry.name in ("pyvenv.cfg", "conda-meta") for entry in entries):
+            return
+        for entry in entries:
+            is_module = entry.name.endswith(".py") and any(fnmatch(entry.name, pattern) for pattern in patterns)
+            # Other entries count towards the limit, too.
+            yield entry.path if is_module and entry.is_file() and entry.path not in ignored else ""
+            is_skipped = entry.name == "__pycache__" or entry.path in ignored
+            if entry.is_dir(follow_symlinks=False) and not is_skipped and not any(fnmatch(entry.name, each) for each in skipped):
+                yield from below(entry.path)
+
+    def of(name: str) -> Iterable[str]:
+        path = os.path.normpath(here / name.partition("::")[0])
+        return below(path) if os.path.isdir(path) else [path] if path.endswith(".py") and os.path.isfile(path) else []
+
+    found = islice((path for name in named for path in of(name)), limits.HELPER_ENTRIES_MAX)
+    return [Path(path) for path in dict.fromkeys(found) if path]
