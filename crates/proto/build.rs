@@ -2,13 +2,14 @@
 
 /// Large and rare fields. Without a box, each task and command would be several times as large. Millions of these are
 /// moved and kept.
-const BOXED: [&str; 6] = [
+const BOXED: [&str; 7] = [
     ".muster.v1.TaskSpec.quarantine",
     ".muster.v1.TaskSpec.retry_rules",
     ".muster.v1.AttemptReport.cause",
     ".muster.v1.Command.kind.open_run",
     ".muster.v1.Command.kind.register_worker",
     ".muster.v1.Command.kind.record_backup",
+    ".muster.v1.RunSummary.joined_end",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -104,7 +104,10 @@ pub(crate) const COLLECT_RUNS_MAX: u32 = 100;
 pub(crate) const FINISH_WAIT_MAX: Duration = Duration::from_secs(300);
 /// Time to wait for the framework to exit before a message about the wait is shown.
 pub(crate) const FINISH_WAIT_SILENT: Duration = Duration::from_secs(2);
-/// Number of bytes shown from the end of the framework's output during this wait.
+/// Longest wait for another command to join the reports of the workers, and the pause between two looks.
+pub(crate) const JOIN_WAIT_MAX: Duration = Duration::from_secs(15);
+pub(crate) const JOIN_POLL: Duration = Duration::from_millis(200);
+/// Number of bytes shown from the end of the framework's output.
 pub(crate) const FINISH_OUTPUT_BYTES_MAX: u64 = 1 << 20;
 /// The reports and the coverage of one worker, packed.
 pub(crate) const BUNDLE_BYTES_MAX: u64 = 1_000_000_000;

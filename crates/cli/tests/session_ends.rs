@@ -55,6 +55,15 @@ def test_a(): meet('w'); code_under_test.a()
 def test_b(): meet('r'); code_under_test.b()
 ";
 
+/// Kills the submitting command while it joins the reports, if the file `kill` is beside the project.
+const KILL: &str = "
+def pytest_runtest_logreport():
+    import os
+    if os.path.exists('../kill'):
+        os.remove('../kill')
+        os.kill(os.getppid(), 9)
+";
+
 #[test]
 fn reports_of_all_workers_are_joined() {
     let Some(python) = support::python::python() else { return };
@@ -62,24 +71,39 @@ fn reports_of_all_workers_are_joined() {
     let nodes = Nodes::start(&sandbox, 1);
     let _workers = ["w1", "w2"].map(|name| nodes.worker(&sandbox, name, "--slots 1"));
     sandbox.write("project/pytest.ini", "[pytest]\n");
-    sandbox.write("project/conftest.py", CONFTEST);
+    sandbox.write("project/conftest.py", format!("{CONFTEST}{KILL}"));
     sandbox.write("project/test_a.py", HALVES);
     sandbox.fifo("meeting");
-    let run = |code: &str, more: &str| {
+    let muster = |line: &str| on_cluster(&sandbox, &nodes, line);
+    let run = |id: &str, code: &str, more: &str| {
         sandbox.write("project/code_under_test.py", format!("def a():\n    pass\ndef b():\n    pass\n{code}"));
         let (python, meeting) = (python.display(), sandbox.path("meeting"));
-        let line = format!(
-            "run --python {python} --group-by none --env MEETING={} -- --cov=code_under_test \
+        muster(&format!(
+            "run --run-id {id} --python {python} --group-by none --env MEETING={} -- --cov=code_under_test \
              --cov-fail-under=100 --cov-report=term --cov-report=xml {more}",
             meeting.display()
-        );
-        on_cluster(&sandbox, &nodes, &line)
+        ))
     };
-    run("", "").exits(0).says("Total coverage: 100.00%").does_not_say("pytest's end on").does_not_say("WARNING");
-    let report = std::fs::read_to_string(sandbox.path("project/coverage.xml")).expect("it is written here");
+    let is_whole = |done: Done| done.exits(0).says("Total coverage: 100.00%").does_not_say("WARNING");
+    is_whole(run("full", "", "")).does_not_say("pytest's end on");
+    let report = sandbox.read("project/coverage.xml");
     assert!(report.contains("lines-covered=\"4\"") && !report.contains("workspaces"), "{report}");
-    run("def unused():\n    pass\n", "").exits(1).says("Total coverage: 83.33%").says("2 selected = 2 passed");
-    run("", "--limit=high").exits(1).says("too little was covered");
+    is_whole(muster("attach full"));
+    is_whole(run("full", "", ""));
+    muster("report full --output json").exits(0).says(r#""verdict":"passed""#).says(r#""ends":[]"#);
+
+    run("low", "def unused():\n    pass\n", "").exits(1).says("Total coverage: 83.33%").says("2 selected = 2 passed");
+    muster("attach low").exits(1).says("Total coverage: 83.33%");
+    muster("report low --output json").says(r#""verdict":"failed""#).says("83.33%");
+    run("plugin", "", "--limit=high").exits(1).says("too little was covered");
+
+    std::fs::remove_file(sandbox.path("project/coverage.xml")).expect("it is there");
+    sandbox.write("kill", "");
+    run("killed", "", "").does_not_say("Total coverage");
+    muster("attach killed").exits(3).says("repeat `muster run` with --run-id killed");
+    is_whole(run("killed", "", ""));
+    assert!(sandbox.path("project/coverage.xml").is_file());
+    is_whole(muster("attach killed"));
 }
 
 #[test]

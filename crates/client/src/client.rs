@@ -8,7 +8,7 @@ use muster_proto::v1::{
     AddTasks, AddTasksReply, CancelRun, CancelRunReply, ChecksumReply, ChecksumRequest, ClusterChange, DrainReply,
     DrainRequest, GetRunRequest, ListRunsReply, ListRunsRequest, ListTasksReply, ListTasksRequest, ListTenantsRequest,
     ListTokensRequest, ListWorkersRequest, NodesReply, NodesRequest, OpenRun, OpenRunReply, QuarantineReply,
-    QuarantineRequest, RunSummary, SealRun, SealRunReply, SetTenantRequest, SetTokenRequest, StatusReply,
+    QuarantineRequest, RunSummary, SealRun, SealRunReply, SetJoinedEnd, SetTenantRequest, SetTokenRequest, StatusReply,
     StatusRequest, TenantRow, Token, WatchEvent, WatchRequest, WhyReply, WhyRequest, WorkerRow,
 };
 use tonic::service::interceptor::InterceptedService;
@@ -125,6 +125,15 @@ impl Client {
     pub async fn seal(&self, seal: SealRun) -> Result<SealRunReply, ClientError> {
         let asked = format!("seal run {}", seal.run_id);
         self.done(self.stub.clone().seal(seal).await, &asked)
+    }
+
+    /// Stores how pytest ended with the reports of all workers.
+    ///
+    /// # Errors
+    /// `FailedPrecondition` if the run has not ended. Older coordinators refuse it, too.
+    pub async fn set_end(&self, end: SetJoinedEnd) -> Result<(), ClientError> {
+        let asked = format!("store the end of run {}", end.run_id);
+        self.done(self.stub.clone().set_end(end).await, &asked).map(drop)
     }
 
     /// Stops a run early.

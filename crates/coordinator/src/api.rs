@@ -21,6 +21,7 @@ pub(crate) mod refusal;
 pub(crate) mod restarts_service;
 pub(crate) mod seal_run;
 pub(crate) mod service;
+pub(crate) mod set_joined_end;
 pub(crate) mod set_tenant;
 pub(crate) mod show_status;
 pub(crate) mod watch_run;

@@ -385,6 +385,7 @@ impl Reader {
             partial: summary.partial,
             heard_at: record.heard_at_us.map_or(self.stored.log_time, LogTime::from_us),
             abandoned: summary.abandoned,
+            joined_end: summary.joined_end,
             ended: record.ended,
             cancel: (record.cancel_mode != 0).then_some(Cancel { reason, mode }),
             closes_at: (record.closes_at_log_time_us > 0).then(|| LogTime::from_us(record.closes_at_log_time_us)),

@@ -22,6 +22,7 @@ pub fn run_summary(run: &Run) -> RunSummary {
         sealed: run.sealed(),
         partial: run.partial,
         abandoned: run.abandoned,
+        joined_end: run.joined_end.clone(),
         archived: run.archived().is_some(),
         opened_wall_ms: run.opened_wall_ms,
         ended_wall_ms: run.ended_wall_ms,

@@ -27,6 +27,8 @@ pub const OUTPUT_HEAD_BYTES_MAX: usize = 4 << 10;
 pub const OUTPUT_TAIL_BYTES_MAX: usize = 4 << 10;
 /// Longest message of an attempt.
 pub const MESSAGE_TEXT_BYTES_MAX: usize = 1024;
+/// Most bytes of pytest's output in a joined end. Every kept run can have one in memory.
+pub const JOINED_PRINTED_BYTES_MAX: usize = 2 << 10;
 /// Most metrics of one attempt.
 pub const METRICS_MAX: usize = 64;
 /// Largest metrics file of one attempt.

@@ -3,7 +3,7 @@
 
 use muster_proto::layout::SESSION_END_INDEX;
 use muster_proto::session_end::{FORGIVEN, SessionEnd};
-use muster_proto::v1::{CancelReason, OutputRequest, RunSummary, Verdict};
+use muster_proto::v1::{CancelReason, JoinedEnd, OutputRequest, RunSummary, Verdict};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -36,6 +36,15 @@ pub fn request(run_id: &str, worker: &str) -> OutputRequest {
 }
 
 impl BadEnd {
+    /// Judges the end with the reports of all workers. Returns `None` for a good end.
+    pub fn of_joined(end: &JoinedEnd) -> Option<Self> {
+        (!end.failure.is_empty()).then(|| Self {
+            failed: true,
+            text: "pytest failed after its last test, with the reports of all workers.".to_owned(),
+            printed: plain(&end.printed),
+        })
+    }
+
     /// Judges a worker's record, if it could be read. Returns `None` for a good end.
     pub fn of(worker: &str, record: Option<&[u8]>) -> Option<Self> {
         let (worker, end) = (sanitise::line(worker), record.and_then(SessionEnd::read));
@@ -48,7 +57,11 @@ impl BadEnd {
         (![0, FORGIVEN].contains(&end.exit_code)).then(|| Self {
             failed: true,
             text: format!("pytest failed on {worker} after its last test, with exit code {}.", end.exit_code),
-            printed: sanitise::lines(last, Colours::Drop).map(|line| line + "\n").collect(),
+            printed: plain(last),
         })
     }
+}
+
+fn plain(printed: &[u8]) -> String {
+    sanitise::lines(printed, Colours::Drop).map(|line| line + "\n").collect()
 }

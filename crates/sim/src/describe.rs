@@ -71,6 +71,7 @@ pub(crate) fn command(kind: &Kind) -> String {
         Kind::RecordBackup(command) => format!("record_backup at {}", command.attempt_ms),
         Kind::FreeWorkerName(command) => format!("free_worker_name {}", command.worker),
         Kind::ForgetSecretsKey(_) => "forget_secrets_key".to_owned(),
+        Kind::SetJoinedEnd(command) => format!("set_joined_end {}", command.run_id),
         Kind::AdvanceTime(_) => "advance_time".to_owned(),
     }
 }

@@ -4,6 +4,7 @@ use crate::cmd::ended::show_ended;
 use muster_proto::v1::{RunSummary, Verdict};
 
 use super::follow::Follow;
+use super::pytest::SessionEnds;
 use super::{Context, programs, resolve};
 use crate::args::AttachArgs;
 use crate::args::run::Hosting;
@@ -22,6 +23,7 @@ pub(crate) async fn attach(context: &Context, args: &AttachArgs) -> CommandResul
     let asked = run.options.as_ref().and_then(|options| programs::Invocation::of(options.runner.as_ref()?));
     let slots = asked.map_or(args.hosting.slots, |asked| asked.slots(args.hosting.slots));
     let mut follow = Follow::begin(context, &Hosting { slots }, &args.reports, &run_id, false)?;
+    follow.ends = SessionEnds::of(&run);
     follow.session.client().await?;
     follow.headline(&headline(&run)).await;
     if !run.sealed {

@@ -32,7 +32,7 @@ pub(crate) async fn show_ended(
     reporting.reports.tell(Event::Opened(run));
     let mut request = ListTasksRequest { run_id: run.run_id.clone(), ..Default::default() };
     request.set_state(TaskState::Ended);
-    let (whole, mut ends) = (is_framework(run), SessionEnds::default());
+    let (whole, mut ends) = (is_framework(run), SessionEnds::of(run));
     loop {
         let page = reader.tasks(&request).await?;
         for row in &page.rows {
@@ -50,7 +50,7 @@ pub(crate) async fn show_ended(
         request.from_index = page.next_index;
     }
     if SessionEnds::count_for(run) {
-        for trouble in ends.show(&mut reader, &mut reporting.reports, &run.run_id).await {
+        for trouble in ends.show(&mut reader, &mut reporting.reports, run).await {
             reporting.spoil(trouble.code, trouble.line);
         }
     }

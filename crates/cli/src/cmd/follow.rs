@@ -176,7 +176,7 @@ impl<'a> Follow<'a> {
                     let reports = &mut self.reporting.reports;
                     reports.tell(Event::Progress(&Progress { ledger: run.ledger, ..Default::default() }));
                     reports.tell(Event::Tick);
-                    let wait = async |reports: &mut _| loaded.finish(&self.session, &self.interrupts, reports).await;
+                    let wait = async |reports: &mut _| loaded.finish(&self.session, &self.interrupts, reports).await.0;
                     if let Some(trouble) = self.reporting.fill_junit_during(self.context, &run, wait).await {
                         self.reporting.spoil(trouble.code, trouble.line);
                     }

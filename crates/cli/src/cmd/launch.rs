@@ -2,7 +2,7 @@
 //! it, and follow it. A framework only lists.
 
 use muster_frameworks::config::rules::TestRules;
-use muster_proto::v1::{OpenRun, RunSummary, Verdict};
+use muster_proto::v1::{OpenRun, RunSummary};
 
 use super::draft::{Draft, Goal};
 use super::follow::Follow;
@@ -71,7 +71,7 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
                 selection::in_order_of(&mut tasks, &specs);
             }
             resume::refuse_another(&run, &draft.open, &mut tasks, &specs)?;
-            if run.verdict() != Verdict::Unspecified {
+            if resume::is_over(&run) {
                 return Ok(Prepared::Show(Box::new(run)));
             }
             // The run keeps the environment and the files that it was opened with.

@@ -90,6 +90,9 @@ pub(crate) async fn report(context: &Context, args: &WriteReportArgs) -> Command
 }
 
 async fn bad_ends(reader: &mut Reader, run: &RunSummary, workers: &[String]) -> Vec<BadEnd> {
+    if let Some(joined) = &run.joined_end {
+        return Vec::from_iter(BadEnd::of_joined(joined));
+    }
     let mut bad = Vec::new();
     for worker in workers.iter().filter(|_| ends::matter_for(run)) {
         bad.extend(BadEnd::of(worker, outputs::read(reader, ends::request(&run.run_id, worker)).await.as_deref()));

@@ -2,6 +2,7 @@
 
 use muster_proto::v1::{ListTasksRequest, OpenRun, RunOptions, RunSummary, TaskSpec, Verdict};
 
+use super::pytest::SessionEnds;
 use super::{Context, selection};
 use crate::exit_code::Failure;
 use crate::host::Reader;
@@ -11,6 +12,11 @@ pub(super) async fn find(context: &Context, run_id: Option<&str>) -> Result<Opti
     let Some(run_id) = run_id.filter(|_| context.place.may_hold_runs()) else { return Ok(None) };
     let mut reader = Reader::open(&context.place).await?;
     Ok(reader.find(run_id).await?.map(|run| (reader, run)))
+}
+
+/// Returns true if a repeated command can only show the run.
+pub(super) fn is_over(run: &RunSummary) -> bool {
+    run.verdict() != Verdict::Unspecified && !SessionEnds::lacks_join(run)
 }
 
 /// Refuses to continue a run whose tasks (`specs`) or options differ from the requested ones. Quarantined tasks keep

@@ -1,7 +1,7 @@
 //! `muster run`: chooses the framework and the options of a run. [`super::launch`] does the rest.
 
 use muster_frameworks::Framework;
-use muster_proto::v1::{OpenRun, RunOptions, Verdict};
+use muster_proto::v1::{OpenRun, RunOptions};
 
 use super::draft::{Draft, Goal};
 use super::framework::{self, Chosen};
@@ -30,7 +30,7 @@ pub(crate) async fn run(context: &Context, mut args: RunArgs) -> CommandResult {
     let (source, options) = source(context, &mut args, commands)?;
     let existing = match resume::find(context, args.run_id.as_deref()).await? {
         // Loading a suite executes its code, which is too much for showing a result.
-        Some((reader, run)) if run.verdict() != Verdict::Unspecified && matches!(source, Source::Pytest(_)) => {
+        Some((reader, run)) if resume::is_over(&run) && matches!(source, Source::Pytest(_)) => {
             resume::refuse_other_options(&run, &options)?;
             return ended::show_ended(context, &args.reports, reader, &run).await;
         }

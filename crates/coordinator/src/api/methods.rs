@@ -68,6 +68,7 @@ pub(crate) const METHODS: &[Method] = &[
     method("/muster.v1.Runs/AddStream", Role::Submit, Route::Stream, Weight::Addition),
     method("/muster.v1.Runs/Seal", Role::Submit, Route::Leader, Weight::Change),
     method("/muster.v1.Runs/Cancel", Role::Submit, Route::Leader, Weight::Vital),
+    method("/muster.v1.Runs/SetEnd", Role::Submit, Route::Leader, Weight::Change),
     method("/muster.v1.Runs/Get", Role::Read, Route::Read, Weight::Vital),
     method("/muster.v1.Runs/List", Role::Read, Route::Read, Weight::Vital),
     method("/muster.v1.Runs/Tasks", Role::Read, Route::Read, Weight::Vital),

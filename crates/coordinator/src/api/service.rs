@@ -6,7 +6,8 @@ use muster_proto::v1::{
     AddTasks, AddTasksReply, CancelRun, CancelRunReply, DrainReply, DrainRequest, GetRunRequest, ListRunsReply,
     ListRunsRequest, ListTasksReply, ListTasksRequest, ListTenantsReply, ListTenantsRequest, ListWorkersReply,
     ListWorkersRequest, OpenRun, OpenRunReply, OutputRequest, QuarantineReply, QuarantineRequest, RunSummary, SealRun,
-    SealRunReply, SetTenantReply, SetTenantRequest, StatusReply, StatusRequest, WatchRequest, WhyReply, WhyRequest,
+    SealRunReply, SetEndReply, SetJoinedEnd, SetTenantReply, SetTenantRequest, StatusReply, StatusRequest,
+    WatchRequest, WhyReply, WhyRequest,
 };
 use muster_proto::{APPLIED, READ, READ_STALE};
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -129,6 +130,11 @@ impl Runs for RunsService {
     async fn cancel(&self, request: Request<CancelRun>) -> Reply<CancelRunReply> {
         let request = self.seen(request, |request| &request.run_id)?;
         api::cancel_run::call(&self.shared, request).await.map(Response::new)
+    }
+
+    async fn set_end(&self, request: Request<SetJoinedEnd>) -> Reply<SetEndReply> {
+        let request = self.seen(request, |request| &request.run_id)?;
+        api::set_joined_end::call(&self.shared, request).await.map(Response::new)
     }
 
     async fn get(&self, request: Request<GetRunRequest>) -> Reply<RunSummary> {

@@ -133,7 +133,7 @@ fn about(call: &str, message: &[u8]) -> Option<String> {
     }
     Some(match call {
         "Runs/Open" => of(message, |open: OpenRun| open.run_id),
-        "Runs/Add" => of(message, |added: AboutRun| added.run_id),
+        "Runs/Add" | "Runs/SetEnd" => of(message, |about: AboutRun| about.run_id),
         "Runs/Seal" => of(message, |seal: SealRun| seal.run_id),
         "Runs/Cancel" => of(message, |cancel: CancelRun| cancel.run_id),
         "Runs/Drain" => of(message, |drain: DrainRequest| {

@@ -22,7 +22,9 @@ struct Ends {
 pub(super) async fn ends(visitor: Visitor, id: Segments<String>) -> Reply {
     let id = id?.0;
     let ((key, run), mut ends) = (visitor.run(&id)?, Vec::new());
-    if matter_for(&run) {
+    if let Some(joined) = &run.joined_end {
+        ends.extend(BadEnd::of_joined(joined));
+    } else if matter_for(&run) {
         for workers in runs::timeline_of(&visitor, key, run).await?.workers.chunks(ENDS_AT_ONCE_MAX) {
             let asking: Vec<_> = workers.iter().map(|worker| end_on(&visitor, &id, worker)).collect();
             ends.extend(futures::future::join_all(asking).await.into_iter().flatten());

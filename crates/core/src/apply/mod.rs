@@ -23,6 +23,7 @@ mod register_worker;
 mod reserved_names;
 mod seal_run;
 mod secrets_key;
+mod set_joined_end;
 mod set_tenant;
 mod set_token;
 mod suspects;
@@ -113,6 +114,7 @@ impl State {
             Kind::AddTasks(command) => self.add_tasks(context, command),
             Kind::SealRun(command) => self.seal_run(context, &command),
             Kind::CancelRun(command) => self.cancel_run(context, &command),
+            Kind::SetJoinedEnd(command) => self.set_joined_end(command),
             Kind::ArchiveRun(command) => self.archive_run(&command),
             Kind::RegisterWorker(command) => self.register_worker(context, &command),
             Kind::WorkerLost(command) => self.worker_lost(context, &command),

@@ -70,6 +70,7 @@ impl State {
             demanding_at: self.stored.log_time,
             expected_left_us: 0,
             unknown_left: 0,
+            joined_end: None,
         };
         self.index.run_keys.insert(Arc::clone(&run.id), key);
         self.index.live.insert(key);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_proto::Bytes;
-use muster_proto::v1::{CancelMode, CancelReason, Ledger, RetryRules, RunOptions, TaskResult, Verdict};
+use muster_proto::v1::{CancelMode, CancelReason, JoinedEnd, Ledger, RetryRules, RunOptions, TaskResult, Verdict};
 
 use super::share::Share;
 use super::task::Task;
@@ -45,6 +45,7 @@ pub struct Run {
     pub(crate) pins: Arc<BTreeMap<u32, u64>>,
     pub(crate) ledger: Ledger,
     pub(crate) verdict: Verdict,
+    pub(crate) joined_end: Option<Box<JoinedEnd>>,
     pub(crate) opened_wall_ms: u64,
     pub(crate) ended_wall_ms: u64,
     pub(crate) opened_log_time: LogTime,

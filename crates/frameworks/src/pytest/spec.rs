@@ -94,6 +94,11 @@ pub fn expect_bundles(spec: &mut RunnerSpec, wanted: bool) {
     spec.env.extend(wanted.then(|| EnvVar { key: BUNDLE.into(), value: "1".into() }));
 }
 
+/// Returns true if each worker leaves a bundle. Only those who may see a run's environment can tell.
+pub fn expects_bundles(spec: &RunnerSpec) -> bool {
+    spec.env.iter().any(|variable| variable.key == BUNDLE)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

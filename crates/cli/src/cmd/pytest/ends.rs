@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_client::{Backoff, ClientError, Connector, RetryPolicy};
-use muster_frameworks::Framework;
+use muster_frameworks::{Framework, pytest};
 use muster_proto::session_end::SessionEnd;
 use muster_proto::v1::{AttemptReport, CancelReason, Outcome, OutputRequest, RunSummary, RunnersEnded, TaskRow};
 use muster_report::ends::request;
@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::super::outputs;
 use super::joint::Joint;
 use super::loaded::{Trouble, trouble};
+use super::stored_end;
 use crate::exit_code::{FAILED, INCOMPLETE};
 use crate::host::{Reader, Session};
 use crate::limits::{FINISH_WAIT_MAX, FINISH_WAIT_SILENT};
@@ -32,9 +33,22 @@ pub(crate) struct SessionEnds {
     writes: Option<String>,
     /// True if the workers delete their files after the run.
     in_copies: bool,
+    /// True if the workers keep their reports for a join, by this command or another one.
+    can_be_joined: bool,
 }
 
 impl SessionEnds {
+    /// Creates the value for a run that another command has submitted.
+    pub(crate) fn of(run: &RunSummary) -> Self {
+        let runner = run.options.as_ref().and_then(|options| options.runner.as_ref());
+        Self { can_be_joined: runner.is_some_and(pytest::expects_bundles), ..Self::default() }
+    }
+
+    /// Returns true if the submitting command of this ended run did not get to join the reports of the workers.
+    pub(crate) fn lacks_join(run: &RunSummary) -> bool {
+        Self::of(run).can_be_joined && Self::count_for(run) && run.joined_end.is_none()
+    }
+
     /// Returns true if the end of pytest counts for this run. It means nothing if the run was cancelled, except by
     /// `--max-fail`.
     pub(crate) fn count_for(run: &RunSummary) -> bool {
@@ -65,11 +79,17 @@ impl SessionEnds {
         }
     }
 
+    /// Returns true if a failed end of one worker says nothing about the run.
+    fn needs_join(&self) -> bool {
+        (self.can_be_joined || self.joint.is_some()) && self.workers.len() > 1
+    }
+
     /// Completes the troubles of ends that were not joined: explains a failed limit, and adds lost files.
     fn without_join(&self, mut troubles: Vec<Trouble>) -> Vec<Trouble> {
-        if let Some(last) = troubles.last_mut().filter(|last| last.code == FAILED && self.workers.len() > 1) {
+        if let Some(last) = troubles.iter_mut().rfind(|one| one.code == FAILED && self.workers.len() > 1) {
             last.line.push_str("; a worker checks a limit against its own tests only");
         }
+        troubles.iter_mut().filter(|_| self.needs_join()).for_each(|trouble| trouble.code = INCOMPLETE);
         troubles.extend(self.lost_files());
         troubles
     }
@@ -102,6 +122,13 @@ impl SessionEnds {
             match self.join(joint, &ends, session, interrupts, reports).await {
                 Ok(troubles) => return troubles.into_iter().chain(self.lost_files()).collect(),
                 Err(why) => troubles.extend(not_joined(joint, &why, reports)),
+            }
+        }
+        if self.can_be_joined && self.needs_join() {
+            reports.tell(Event::Say("waiting for the submitting command to join the reports of the workers"));
+            match limited(stored_end::wait(session, run_id), interrupts, until).await {
+                Ok(end) => return stored_end::tell(&end, reports).into_iter().chain(self.lost_files()).collect(),
+                Err(why) => advise_to_repeat(&why, run_id, reports),
             }
         }
         for (worker, end) in self.workers.keys().zip(ends) {
@@ -144,13 +171,25 @@ impl SessionEnds {
         let loaded = joint.start(&bundles)?;
         let mut troubles: Vec<_> =
             failed.iter().filter_map(|(end, name)| tell(end, name, self.must_be_known, reports)).collect();
-        troubles.extend(loaded.finish(session, interrupts, reports).await);
+        let (trouble, printed) = loaded.finish(session, interrupts, reports).await;
+        troubles.extend(trouble);
+        if let Some(end) = stored_end::of(&troubles, &printed)
+            && let Err(why) = limited(stored_end::store(session, &joint.context.run_id, end), interrupts, until).await
+        {
+            reports.tell(Event::Say(&format!("WARNING `attach` and `report` will not know how pytest ended: {why}")));
+        }
         Ok(troubles)
     }
 
     /// Reports the end of pytest for a run that has already ended.
-    pub(crate) async fn show(self, reader: &mut Reader, reports: &mut Reports, run_id: &str) -> Vec<Trouble> {
-        let mut troubles = Vec::new();
+    pub(crate) async fn show(self, reader: &mut Reader, reports: &mut Reports, run: &RunSummary) -> Vec<Trouble> {
+        if let Some(end) = &run.joined_end {
+            return stored_end::tell(end, reports).into_iter().chain(self.lost_files()).collect();
+        }
+        let (run_id, mut troubles) = (&run.run_id, Vec::new());
+        if self.needs_join() {
+            advise_to_repeat(stored_end::MISSING, run_id, reports);
+        }
         for worker in self.workers.keys() {
             let name = sanitise::line(worker).into_owned();
             let read = outputs::read(reader, request(run_id, worker)).await;
@@ -174,6 +213,11 @@ async fn limited<T>(
         () = interrupts.leave() => Err("the wait was interrupted".to_owned()),
         () = tokio::time::sleep_until(until) => Err(format!("it takes more than {} s", FINISH_WAIT_MAX.as_secs())),
     }
+}
+
+fn advise_to_repeat(why: &str, run_id: &str, reports: &mut Reports) {
+    let line = format!("WARNING {why}; to join the workers' reports, repeat `muster run` with --run-id {run_id}");
+    reports.tell(Event::Say(&line));
 }
 
 /// Warns that the reports could not be joined. Returns a trouble if the user has asked for files.

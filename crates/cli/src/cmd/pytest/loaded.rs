@@ -96,28 +96,24 @@ impl Loaded {
         ended.is_ok_and(|ended| trouble(&ended).is_none())
     }
 
-    /// Ends the process cleanly, and reports what it printed meanwhile.
+    /// Ends the process cleanly, and reports what it printed meanwhile. Returns that output, too.
     pub(crate) async fn finish(
         self,
         session: &Session,
         interrupts: &Interrupts,
         reports: &mut Reports,
-    ) -> Option<Trouble> {
+    ) -> (Option<Trouble>, Vec<u8>) {
         let Self { run_id, printed, ended } = self;
         session.end_runners(&run_id).await;
         let ended = wait(ended, interrupts, reports).await;
-        match printed.rest(FINISH_OUTPUT_BYTES_MAX) {
-            Ok(bytes) if bytes.trim_ascii().is_empty() => {}
-            Ok(bytes) => reports.tell(Event::Printed(&bytes)),
-            Err(error) => {
-                let line = format!("WARNING cannot read what pytest printed at its end: {error}");
-                reports.tell(Event::Say(&line));
-            }
+        let bytes = printed.rest(FINISH_OUTPUT_BYTES_MAX).unwrap_or_else(|error| {
+            reports.tell(Event::Say(&format!("WARNING cannot read what pytest printed at its end: {error}")));
+            Vec::new()
+        });
+        if !bytes.trim_ascii().is_empty() {
+            reports.tell(Event::Printed(&bytes));
         }
-        match ended {
-            Ok(ended) => trouble(&ended),
-            Err(line) => Some(Trouble { code: INCOMPLETE, line }),
-        }
+        (ended.map_or_else(|line| Some(Trouble { code: INCOMPLETE, line }), |ended| trouble(&ended)), bytes)
     }
 }
 

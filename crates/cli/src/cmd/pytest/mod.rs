@@ -10,6 +10,7 @@ mod list;
 mod loaded;
 mod quick;
 mod remote;
+mod stored_end;
 mod suite;
 mod verdict;
 
