@@ -16,7 +16,8 @@ import pytest
 
 from muster_pytest import gathering, records, state
 
-STORE_GLOBAL, STORE_ATTR = dis.opmap["STORE_GLOBAL"], dis.opmap["STORE_ATTR"]
+STORE_GLOBAL, STORE_ATTR, STORE_SUBSCR = (dis.opmap[name] for name in ("STORE_GLOBAL", "STORE_ATTR", "STORE_SUBSCR"))
+FILLING = frozenset(("add", "append", "extend", "insert", "setdefault", "update"))
 SETUPS = ("setUp", "setUpClass", "setup_method", "setup_class", "setup_function", "setup_module")
 # Size of the bytecode up to which a test is disassembled, which is slow.
 SHORT_TEST_BYTES = 600
@@ -53,6 +54,10 @@ class Coupled:
         self.written: dict[FunctionType, set[str]] = {}
         self.fixtures: dict[int, Fixture] = {}
         self.setups: dict[int, set[str]] = {}
+        self.attributes: dict[int, dict[str, int]] = {}
+        # By the id of an empty container of a class: the classes whose tests name it, with their files.
+        self.users: dict[int, dict[int, str]] = defaultdict(dict)
+        self.filled: set[int] = set()
         writers: dict[str, Counter[str]] = defaultdict(Counter)
         known: dict[int, set[str]] = {}
         for item, file in files.items():
@@ -66,6 +71,9 @@ class Coupled:
         for tests in writers.values():
             if sum(tests.values()) > 1:
                 (self.alone if len(tests) == 1 else self.joined).update(tests)
+        for users in map(self.users.__getitem__, self.filled):
+            if len(users) > 1:
+                (self.alone if len(set(users.values())) == 1 else self.joined).update(users.values())
 
     def look_at(self, item: pytest.Function, info: Any, file: str) -> set[str]:
         """Notes whether the test shares a variable. Returns the fixed files that it or its fixtures write."""
@@ -79,6 +87,7 @@ class Coupled:
         if function is not None:
             if self.uses_variable(function):
                 self.alone.add(file)
+            self.note_attributes(item, function, file)
             names = names | self.written_by(function)
         for name, definitions in info.name2fixturedefs.items():
             fixture = self.of_fixture(definitions[-1])
@@ -86,6 +95,18 @@ class Coupled:
                 (self.alone if definitions[-1].scope == "module" else self.joined).add(file)
             names = names | fixture.written
         return set() if names and any(map(PRIVATE.search, info.argnames)) else names
+
+    def note_attributes(self, item: pytest.Function, function: FunctionType, file: str) -> None:
+        """A class stays in one process, but it may share a container with others through a base or an outer class."""
+        if id(item.parent) not in self.attributes:
+            classes = (node.obj for node in item.listchain() if isinstance(node, pytest.Class) and isinstance(node.obj, type))
+            spaces = (dict(vars(base)) for kind in classes for base in reversed(kind.__mro__))
+            self.attributes[id(item.parent)] = {name: id(space[name]) for space in spaces for name in state.empty_names(space)}
+        empty, code = self.attributes[id(item.parent)], function.__code__
+        for name in empty.keys() & code.co_names if empty else ():
+            self.users[empty[name]][id(item.parent)] = file
+            if not FILLING.isdisjoint(code.co_names) or STORE_SUBSCR in code.co_code[::2]:
+                self.filled.add(empty[name])
 
     def of_fixture(self, definition: pytest.FixtureDef[object]) -> Fixture:
         if id(definition) not in self.fixtures:
