@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import contextlib
 import gc
+import mmap
 import os
-import signal
 import sys
 from fnmatch import fnmatch
 from itertools import islice
@@ -23,13 +23,16 @@ if TYPE_CHECKING:
 
     import pytest
 
-_exit, _kill, _waitpid = os._exit, os.kill, os.waitpid
+_exit = os._exit
 
 
 class Helpers:
+    """They are not children of this process, so the suite can neither see them nor wait for them."""
+
     def __init__(self, cache: Cache) -> None:
         self.cache = cache
-        self.pids: list[int] = []
+        # One byte that the helpers share with this process. It is set when they are to end.
+        self.over: mmap.mmap | None = None
 
     def start(self, config: pytest.Config, most: int) -> None:
         """Call before any conftest is loaded: a fork then copies nothing of the suite. After an error, only time is lost."""
@@ -41,36 +44,39 @@ class Helpers:
             size = sum(path.stat().st_size for path in paths[1:])
             count = min(most, len(paths) - 1, size // limits.HELPER_SOURCE_BYTES, limits.HELPERS_MAX)
             # Another thread could hold a lock for ever in the child.
-            if count < 1 or len(os.listdir("/proc/self/task")) > 1 or not self.cache.is_pristine():
+            if count < 1 or len(os.listdir("/proc/self/task")) > 1 or forking.handles_children() or not self.cache.is_pristine():
                 return
             self.cache.has_grown = True
-            for _ in range(count):
-                self.pids.append(forking.fork() or self.work(reversed(paths), config))
+            self.over = mmap.mmap(-1, 1)
+            os.waitpid(forking.fork() or self.work(paths, config, count, self.over), 0)
 
     def is_known(self, path: Path, config: pytest.Config) -> bool:
         pyc = rewrite.get_cache_dir(path) / (path.stem + rewrite.PYC_TAIL)
         return pyc.exists() or self.cache.entry(path, config).exists()
 
-    def work(self, paths: Iterable[Path], config: pytest.Config) -> NoReturn:
+    def work(self, paths: list[Path], config: pytest.Config, count: int, over: mmap.mmap) -> NoReturn:
+        """In a child: leaves `count` helpers behind."""
         try:
             # A collection would run finalizers of the template's garbage a second time.
             gc.freeze()
             sys.settrace(None)
             os.closerange(3, max(opened.descriptors(), default=0) + 1)
-            for path in paths:
-                if not self.is_known(path, config):
-                    self.cache.obtain(path, config, wait_ms=0)
+            if not forking.fork():
+                for _ in range(count - 1):
+                    if not forking.fork():
+                        break
+                for path in reversed(paths):
+                    if not over[0] and not self.is_known(path, config):
+                        self.cache.obtain(path, config, wait_ms=0)
         finally:
             _exit(0)
 
     def stop(self) -> None:
-        while self.pids:
-            pid = self.pids.pop()
-            # The suite may have reaped it, and then the id can be another process's.
-            with contextlib.suppress(ChildProcessError):
-                if not _waitpid(pid, os.WNOHANG)[0]:
-                    _kill(pid, signal.SIGKILL)
-                    _waitpid(pid, 0)
+        """Each helper ends after its current module."""
+        if self.over is not None:
+            self.over[0] = 1
+            self.over.close()
+            self.over = None
 
 
 def modules(config: pytest.Config) -> list[Path]:

@@ -3,6 +3,7 @@
 import os
 import random
 import select
+import signal
 import sys
 import threading
 import warnings
@@ -66,6 +67,11 @@ def is_quicker_alone(context, began: float) -> bool:
     return 0 < context.test_s * (1 - 1 / context.slots) < monotonic() - began
 
 
+def handles_children() -> bool:
+    """Whether the end of a child that muster forks would be noticed, or be hidden from muster."""
+    return signal.getsignal(signal.SIGCHLD) not in (signal.SIG_DFL, None)
+
+
 def look_at(watch):
     if sys.platform == "darwin":
         return "system libraries of macOS do not survive a fork"
@@ -74,6 +80,8 @@ def look_at(watch):
     shared = next(watch.opened.shared(), "")
     if shared:
         return f"{shared} was opened while the suite was loaded"
+    if handles_children():
+        return "SIGCHLD was set while the suite was loaded"
     torch = sys.modules.get("torch")
     if torch is not None and getattr(getattr(torch, "cuda", None), "is_initialized", bool)():
         return "CUDA was initialised while the suite was loaded"

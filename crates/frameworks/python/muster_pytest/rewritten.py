@@ -31,7 +31,8 @@ rewrite: Any = _pytest.assertion.rewrite
 # muster makes it when it installs these files.
 DIRECTORY = Path(__file__).parents[2] / "rewritten"
 CHECKSUM_BYTES = 8
-_open = open
+# eventlet removes `select.poll`.
+_open, _poll = open, select.poll
 
 
 class Cache:
@@ -92,7 +93,7 @@ class Cache:
                     self.has_grown = True
                     file.truncate(0)
                     file.write(source_hash(source + code) + code)
-        except OSError:
+        except Exception:  # noqa: BLE001 - the suite may have replaced or forbidden any of these calls.
             return None
         stamp = status if "source_stat" in pyc_arguments() else source_hash(source)
         return (stamp, marshal.loads(code)) if code else None
@@ -125,7 +126,7 @@ def has_columns() -> bool:
 
 def lock(file: IO[bytes], wait_ms: int) -> bool:
     for waited_ms in range(wait_ms + 1):
-        select.poll().poll(min(waited_ms, 1))
+        _poll().poll(min(waited_ms, 1))
         with contextlib.suppress(BlockingIOError):
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return True

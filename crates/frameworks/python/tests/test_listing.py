@@ -251,6 +251,13 @@ def test_the_suite_sees_the_environment_of_plain_pytest(suite, keeper):
     assert keeper.load("-q") == ["test_a.py::test_0"], keeper.listing
 
 
+@pytest.mark.parametrize("handler", ["signal.SIG_IGN", "print"])
+def test_suite_that_sets_sigchld_is_not_forked(suite, keeper, handler):
+    suite(conftest=f"import signal\nsignal.signal(signal.SIGCHLD, {handler})", test_a="def test_0(): pass")
+    keeper.load()
+    assert keeper.ready()["why"] == "SIGCHLD was set while the suite was loaded"
+
+
 def test_threads_of_the_suite_forbid_forking(suite, keeper):
     suite(
         test_a="""

@@ -118,21 +118,29 @@ def test_tests_see_the_function_of_pytest(suite, run):
     assert run()[0] == [""]
 
 
-def test_helper_rewrites_and_is_gone_afterwards(suite, run):
-    wait = "import os\nos.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)"
-    folder = suite(test_a=LARGE, conftest=wait, **{"sub/test_b.py": LARGE, "build/test_c.py": LARGE})
-    suite(test_z="import os, pytest\ndef test_0(): pytest.raises(ChildProcessError, os.wait)")
-    said, compiled = run(MUSTER_ONE_PROCESS="1")
-    assert said == ["", "", ""]
-    assert compiled == ["test_z.py ahead", "test_a.py ahead", "test_b.py ahead"]
+def test_helper_rewrites_unseen(suite, run):
+    # Only the helper can end this wait, when it has reached the first module of the list.
+    wait = """
+    import os, pytest
+    pytest.raises(ChildProcessError, os.wait)
+    while "test_b.py" not in open("compiled").read():
+        os.sched_yield()
+    """
+    folder = suite(test_a=LARGE, test_z=LARGE, conftest=wait, **{"sub/test_b.py": LARGE, "build/test_c.py": LARGE})
+    assert run() == (["", "", ""], ["test_z.py ahead", "test_a.py ahead", "test_b.py ahead"])
     assert not list(folder.rglob("__pycache__"))
 
 
-def test_no_helper_for_modules_that_are_known(suite, run):
-    suite(test_a=LARGE, test_b=LARGE)
-    run()
-    suite(conftest="import os, pytest\npytest.raises(ChildProcessError, os.wait)")
-    assert run() == (["", ""], [])
+def test_helpers_share_the_modules(suite, run):
+    names = [f"test_{number}" for number in range(8)]
+    suite(**dict.fromkeys(names, LARGE))
+    said, compiled = run(MUSTER_SLOTS="4")
+    assert (said, sorted(line.partition(".")[0] for line in compiled)) == ([""] * 8, names)
+
+
+def test_suite_may_remove_what_the_cache_uses(suite, run):
+    suite(test_a="def test_0(): pass", conftest="import select, fcntl\ndel select.poll, fcntl.flock")
+    assert run()[0] == [""]
 
 
 def test_oldest_entries_go_when_it_is_full(suite, run, cache):
