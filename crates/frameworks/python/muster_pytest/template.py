@@ -1,10 +1,11 @@
 """The template: has loaded the suite, forks the runners, and at the end is pytest's controller."""
 
+import contextlib
 import copy
 import os
 import time
 
-from muster_pytest import child, environment, forking, journal, terminal
+from muster_pytest import child, environment, forking, journal, terminal, wire
 from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner, broken
 from muster_pytest.whole import FinishedSession, WholeSession
@@ -95,6 +96,10 @@ class Template:
             runner.setups.add(_monotonic() - began)
             runner.connect()
         except Exception:
+            # The keeper would wait a minute for a process that it does not know.
+            hello = {"type": "hello", "role": "runner", "id": context.id, "key": context.key, "pid": os.getpid()}
+            with contextlib.suppress(OSError, wire.Gone):
+                wire.Connection(context.socket, lambda: [hello])
             broken("the forked process cannot become a runner")
         return runner
 

@@ -119,6 +119,12 @@ def test_a_suite_with_memory_or_a_file_for_all_is_not_forked(suite, keeper, made
     assert ready["fork"] == (not why) and why in ready["why"]
 
 
+def test_failed_start_of_a_runner_is_seen_at_once(suite, keeper):
+    suite(conftest="import os\ndef refuse(*_): raise OSError('refused')\nos.setpgid = refuse", test_a="def test_0(): pass")
+    keeper.load()
+    assert keeper.fork().wait() == 70
+
+
 def test_a_runner_knows_the_id_of_its_thread(ran):
     runner = ran(test_a="import threading\ndef test_0(): assert threading.main_thread().native_id == threading.get_native_id()\n")
     assert runner.results["test_a.py::test_0"]["outcome"] == "passed"
