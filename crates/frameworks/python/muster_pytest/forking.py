@@ -13,7 +13,8 @@ from time import monotonic
 from muster_pytest import capture, limits
 from muster_pytest.heap import Heap
 
-_poll, _getppid = select.poll, os.getppid
+_poll, _getppid, _fork = select.poll, os.getppid, os.fork
+PR_GET_CHILD_SUBREAPER = 37
 
 
 class Seeded:
@@ -72,6 +73,17 @@ def handles_children() -> bool:
     return signal.getsignal(signal.SIGCHLD) not in (signal.SIG_DFL, None)
 
 
+def adopts_orphans() -> bool:
+    """Whether the suite has made this process a subreaper. It would get the runners that the keeper must reap."""
+    if not any(map(sys.modules.get, ("ctypes", "prctl"))):
+        return False
+    import ctypes
+
+    adopts = ctypes.c_int()
+    ctypes.CDLL(None).prctl(PR_GET_CHILD_SUBREAPER, ctypes.byref(adopts), 0, 0, 0)
+    return bool(adopts.value)
+
+
 def look_at(watch):
     if sys.platform == "darwin":
         return "system libraries of macOS do not survive a fork"
@@ -82,6 +94,8 @@ def look_at(watch):
         return f"{shared} was opened while the suite was loaded"
     if handles_children():
         return "SIGCHLD was set while the suite was loaded"
+    if adopts_orphans():
+        return "the suite has made its process a subreaper"
     torch = sys.modules.get("torch")
     if torch is not None and getattr(getattr(torch, "cuda", None), "is_initialized", bool)():
         return "CUDA was initialised while the suite was loaded"
@@ -89,9 +103,12 @@ def look_at(watch):
     if others:
         return f"threads were started while the suite was loaded: {', '.join(others)}"
     count = native_threads()
-    if count > 1:
+    if count > 1 or os.fork is not _fork:
         # Libraries that end their own threads before a fork (OpenBLAS does) do so now.
-        try_fork()
+        try:
+            try_fork()
+        except Exception as error:
+            return f"a fork has failed: {error}"
         count = native_threads()
     if count > 1:
         return f"{count - 1} threads that are not Python's were started while the suite was loaded"

@@ -124,7 +124,10 @@ def tracker() -> int | None:
 def describe(descriptor: int, mode: int) -> str:
     """What it is, if it cannot be shared."""
     if stat.S_ISSOCK(mode):
+        blocks = os.get_blocking(descriptor)
         with socket.socket(fileno=os.dup(descriptor)) as other:
+            # A default timeout has just changed this, for the suite's descriptor too.
+            os.set_blocking(descriptor, blocks)
             # What is sent in one piece, as to a log, cannot be mixed up.
             return "" if other.type == socket.SOCK_DGRAM else f"a connection {ends(other)}".rstrip()
     if stat.S_ISFIFO(mode):

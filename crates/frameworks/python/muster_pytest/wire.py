@@ -71,6 +71,8 @@ class Connection:
     def open(self):
         raw = _socket_class(_socket.AF_UNIX, _socket.SOCK_STREAM)
         try:
+            # The suite may have set a default timeout.
+            raw.setblocking(True)
             raw.connect(self.path)
             self.descriptor = out_of_reach(raw.fileno())
         finally:

@@ -125,6 +125,38 @@ def test_failed_start_of_a_runner_is_seen_at_once(suite, keeper):
     assert keeper.fork().wait() == 70
 
 
+def test_default_timeout_of_sockets_breaks_no_runner(suite, keeper):
+    suite(conftest="import socket\nsocket.setdefaulttimeout(60)", test_a="def test_0(): pass")
+    names = keeper.load()
+    runner = keeper.fork()
+    runner.until("want")
+    # It must wait for the answer, which is late.
+    assert runner.channel.silent()
+    runner.give(*names)
+    runner.channel.send("drained")
+    assert runner.until("result")["outcome"] == "passed"
+
+
+def test_socket_of_the_suite_stays_blocking(ran):
+    conftest = "import socket\nlog = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)\nsocket.setdefaulttimeout(60)"
+    runner = ran(conftest=conftest, test_a="import os, conftest\ndef test_0(): assert os.get_blocking(conftest.log.fileno())")
+    assert runner.results["test_a.py::test_0"]["outcome"] == "passed"
+
+
+@pytest.mark.parametrize(
+    ("conftest", "why"),
+    [
+        ("import os\ndef refuse(): raise RuntimeError('refused')\nos.fork = refuse", "a fork has failed: refused"),
+        ("import ctypes\nctypes.CDLL(None).prctl(36, 1, 0, 0, 0)", "the suite has made its process a subreaper"),
+        ("import ctypes", ""),
+    ],
+)
+def test_suite_that_breaks_forks_is_not_forked(suite, keeper, conftest, why):
+    suite(conftest=conftest, test_a="def test_0(): pass")
+    keeper.load()
+    assert keeper.ready()["why"] == why
+
+
 def test_a_runner_knows_the_id_of_its_thread(ran):
     runner = ran(test_a="import threading\ndef test_0(): assert threading.main_thread().native_id == threading.get_native_id()\n")
     assert runner.results["test_a.py::test_0"]["outcome"] == "passed"
