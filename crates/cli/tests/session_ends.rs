@@ -69,7 +69,7 @@ fn reports_of_all_workers_are_joined() {
     let Some(python) = support::python::python() else { return };
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
-    let _workers = ["w1", "w2"].map(|name| nodes.worker(&sandbox, name, "--slots 1"));
+    let workers = ["w1", "w2"].map(|name| nodes.worker(&sandbox, name, "--slots 1"));
     sandbox.write("project/pytest.ini", "[pytest]\n");
     sandbox.write("project/conftest.py", format!("{CONFTEST}{KILL}"));
     sandbox.write("project/test_a.py", HALVES);
@@ -101,9 +101,15 @@ fn reports_of_all_workers_are_joined() {
     sandbox.write("kill", "");
     run("killed", "", "").does_not_say("Total coverage");
     muster("attach killed").exits(3).says("repeat `muster run` with --run-id killed");
+    muster("report killed --output json").says(r#""failed":false"#).does_not_say(r#""failed":true"#);
     is_whole(run("killed", "", ""));
     assert!(sandbox.path("project/coverage.xml").is_file());
+
+    sandbox.write("kill", "");
+    run("lost", "", "");
+    workers.into_iter().for_each(|worker| drop(worker.kill()));
     is_whole(muster("attach killed"));
+    muster("attach lost").exits(3).says("no record of how pytest ended on w1");
 }
 
 #[test]

@@ -23,7 +23,10 @@ impl Client {
     /// # Errors
     /// `NotFound` if there is no such attempt, `DataLoss` if its output is lost.
     pub async fn output(&self, request: OutputRequest) -> Result<OutputReader, ClientError> {
-        let asked = format!("read the output of task {} of run {}", request.index, request.run_id);
+        let asked = match request.end_on.as_str() {
+            "" => format!("read the output of task {} of run {}", request.index, request.run_id),
+            _ => format!("read the end of run {}", request.run_id),
+        };
         let offset = request.offset;
         let stream = self.done(self.stub.clone().output(request).await, &asked)?;
         Ok(OutputReader { stream, client: self.clone(), asked, offset, ended: false })

@@ -10,6 +10,8 @@ const MARK: &str = "muster-end";
 /// Exit code of a session with failed tests, whose exit status a plugin has set to 0. Only without a cluster.
 pub const FORGIVEN: i32 = 86;
 
+/// Variable of a runner that makes each worker leave a bundle.
+pub const BUNDLE_VARIABLE: &str = "MUSTER_BUNDLE";
 /// Name of the file with a worker's reports and coverage, in the directory of a run's runners.
 pub const BUNDLE_FILE: &str = "bundle";
 /// A worker stores the bundle as the output of this attempt. Attempt 0 is the session's end.

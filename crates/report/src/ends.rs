@@ -2,7 +2,7 @@
 //! run there whose tests all passed.
 
 use muster_proto::layout::SESSION_END_INDEX;
-use muster_proto::session_end::{FORGIVEN, SessionEnd};
+use muster_proto::session_end::{BUNDLE_VARIABLE, FORGIVEN, SessionEnd};
 use muster_proto::v1::{CancelReason, JoinedEnd, OutputRequest, RunSummary, Verdict};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -28,6 +28,20 @@ pub fn matter_for(run: &RunSummary) -> bool {
     run.options.as_ref().is_some_and(|options| options.framework == "pytest")
         && run.verdict() != Verdict::Unspecified
         && matches!(run.cancel_reason(), CancelReason::Unspecified | CancelReason::MaxFail)
+}
+
+/// Returns true if the workers keep their reports for a join. Only those who may see the run's environment can tell.
+pub fn can_be_joined(run: &RunSummary) -> bool {
+    let runner = run.options.as_ref().and_then(|options| options.runner.as_ref());
+    runner.is_some_and(|runner| runner.env.iter().any(|variable| variable.key == BUNDLE_VARIABLE))
+}
+
+/// Makes failed ends unknown if they were not joined, because each of several workers checks a limit against its own tests.
+pub fn doubt_unjoined(run: &RunSummary, workers: usize, ends: &mut [BadEnd]) {
+    for end in ends.iter_mut().filter(|end| end.failed && workers > 1 && can_be_joined(run)) {
+        end.failed = false;
+        end.text.push_str(" It saw only that worker's tests: the reports of the workers were not joined.");
+    }
 }
 
 /// Returns the request for a worker's record. An older coordinator replies that this task does not exist.

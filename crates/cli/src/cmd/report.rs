@@ -97,6 +97,7 @@ async fn bad_ends(reader: &mut Reader, run: &RunSummary, workers: &[String]) -> 
     for worker in workers.iter().filter(|_| ends::matter_for(run)) {
         bad.extend(BadEnd::of(worker, outputs::read(reader, ends::request(&run.run_id, worker)).await.as_deref()));
     }
+    ends::doubt_unjoined(run, workers.len(), &mut bad);
     bad
 }
 

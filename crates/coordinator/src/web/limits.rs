@@ -42,5 +42,7 @@ pub(super) const SESSION_LIFE: Duration = Duration::from_secs(12 * 3_600);
 pub(super) const TICKET_LIFE: Duration = Duration::from_secs(300);
 /// Maximum number of unused one-time links. A new one displaces the oldest.
 pub(super) const TICKETS_MAX: usize = 1_024;
+/// Time after the end of a run in which a request waits for the joined end of pytest.
+pub(super) const JOIN_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of workers that one request asks at one time.
 pub(super) const ENDS_AT_ONCE_MAX: usize = 32;

@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use muster_proto::Bytes;
+use muster_proto::session_end::BUNDLE_VARIABLE;
 use muster_proto::v1::{EnvVar, RunnerSpec};
 
 use super::plugin::PLUGIN;
@@ -23,8 +24,6 @@ const FAILURES_MAX: &str = "MUSTER_FAILURES_MAX";
 const ONE_PROCESS: &str = "MUSTER_ONE_PROCESS";
 /// Variable for [`expect_shape`].
 const LIST_SHAPE: &str = "MUSTER_LIST_SHAPE";
-/// Variable for [`expect_bundles`].
-const BUNDLE: &str = "MUSTER_BUNDLE";
 
 /// Tests to run, as the user has specified them.
 #[derive(Clone, Debug, Default)]
@@ -90,13 +89,8 @@ pub fn expect_shape(spec: &mut RunnerSpec, shape: &str) {
 
 /// Decides whether each worker leaves a bundle of its reports and its coverage.
 pub fn expect_bundles(spec: &mut RunnerSpec, wanted: bool) {
-    spec.env.retain(|variable| variable.key != BUNDLE);
-    spec.env.extend(wanted.then(|| EnvVar { key: BUNDLE.into(), value: "1".into() }));
-}
-
-/// Returns true if each worker leaves a bundle. Only those who may see a run's environment can tell.
-pub fn expects_bundles(spec: &RunnerSpec) -> bool {
-    spec.env.iter().any(|variable| variable.key == BUNDLE)
+    spec.env.retain(|variable| variable.key != BUNDLE_VARIABLE);
+    spec.env.extend(wanted.then(|| EnvVar { key: BUNDLE_VARIABLE.into(), value: "1".into() }));
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_client::{Backoff, ClientError, Connector, RetryPolicy};
-use muster_frameworks::{Framework, pytest};
+use muster_frameworks::Framework;
 use muster_proto::session_end::SessionEnd;
 use muster_proto::v1::{AttemptReport, CancelReason, Outcome, OutputRequest, RunSummary, RunnersEnded, TaskRow};
-use muster_report::ends::request;
+use muster_report::ends::{can_be_joined, request};
 use tokio::time::Instant;
 
 use super::super::outputs;
@@ -40,13 +40,13 @@ pub(crate) struct SessionEnds {
 impl SessionEnds {
     /// Creates the value for a run that another command has submitted.
     pub(crate) fn of(run: &RunSummary) -> Self {
-        let runner = run.options.as_ref().and_then(|options| options.runner.as_ref());
-        Self { can_be_joined: runner.is_some_and(pytest::expects_bundles), ..Self::default() }
+        let can_be_joined = can_be_joined(run);
+        Self { can_be_joined, must_be_known: can_be_joined, ..Self::default() }
     }
 
     /// Returns true if the submitting command of this ended run did not get to join the reports of the workers.
     pub(crate) fn lacks_join(run: &RunSummary) -> bool {
-        Self::of(run).can_be_joined && Self::count_for(run) && run.joined_end.is_none()
+        can_be_joined(run) && Self::count_for(run) && run.joined_end.is_none()
     }
 
     /// Returns true if the end of pytest counts for this run. It means nothing if the run was cancelled, except by
@@ -195,7 +195,11 @@ impl SessionEnds {
             let read = outputs::read(reader, request(run_id, worker)).await;
             match read.as_deref().and_then(SessionEnd::read) {
                 Some(end) => troubles.extend(tell(&end, &name, self.must_be_known, reports)),
-                None => reports.tell(Event::Say(&format!("WARNING there is no record of how pytest ended on {name}"))),
+                None => {
+                    let line = format!("there is no record of how pytest ended on {name}");
+                    reports.tell(Event::Say(&format!("WARNING {line}")));
+                    troubles.extend(self.must_be_known.then_some(Trouble { code: INCOMPLETE, line }));
+                }
             }
         }
         self.without_join(troubles)
@@ -216,7 +220,7 @@ async fn limited<T>(
 }
 
 fn advise_to_repeat(why: &str, run_id: &str, reports: &mut Reports) {
-    let line = format!("WARNING {why}; to join the workers' reports, repeat `muster run` with --run-id {run_id}");
+    let line = format!("WARNING {why}; to join them, repeat `muster run` with --run-id {run_id}");
     reports.tell(Event::Say(&line));
 }
 

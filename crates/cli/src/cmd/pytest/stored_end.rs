@@ -12,7 +12,7 @@ use crate::limits::{JOIN_POLL, JOIN_WAIT_MAX};
 use crate::report::{Event, Reports, sanitise};
 
 /// Reason why a run has no joined end, for people.
-pub(super) const MISSING: &str = "the submitting command has not finished";
+pub(super) const MISSING: &str = "the reports of the workers were not joined";
 
 /// Returns the end to store, or `None` if it is not known whether it fails the run.
 pub(super) fn of(troubles: &[Trouble], printed: &[u8]) -> Option<JoinedEnd> {
@@ -50,7 +50,7 @@ pub(super) async fn wait(session: &Session, run_id: &str) -> Result<Box<JoinedEn
         match run.map(|run| run.joined_end) {
             Ok(Some(end)) => return Ok(end),
             Ok(None) if Instant::now() >= until => return Err(MISSING.to_owned()),
-            Err(error) if Instant::now() >= until => return Err(error.to_string()),
+            Err(error) if Instant::now() >= until => return Err(format!("cannot read the joined reports: {error}")),
             Err(error) => session.retrying(&error, JOIN_POLL),
             Ok(None) => {}
         }
