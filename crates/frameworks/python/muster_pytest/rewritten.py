@@ -1,4 +1,4 @@
-"""Keeps modules as pytest has rewritten and compiled them, which takes longer than the rest of collecting.
+"""Keeps modules as pytest has rewritten and compiled them, which can take as long as the rest of loading.
 
 pytest's own cache is in the project: a fresh checkout has none, and PYTHONDONTWRITEBYTECODE turns it off. This one is in muster's
 data. It has one file for each path: a checksum of the source and the code, then the code.
