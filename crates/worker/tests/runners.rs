@@ -7,6 +7,7 @@ use muster_proto::v1::{
     EndRunners, Expectation, KeeperExited, Outcome, RunContext, RunDrained, RunnerSpec, Start, Stop, StopCause,
     keeper_event, keeper_request,
 };
+use muster_worker::limits::SESSION_OVER_MS;
 use support::{Keeper, RUN, is_running, wait_for, wait_gone};
 
 /// Environment of the run. Its GPU variable applies only to tests that hold no GPU.
@@ -264,6 +265,17 @@ fn cancel_stops_or_returns_each_test() {
     }
     let ends = [keeper.exited(), keeper.exited()].map(|exited| (exited.token, exited.cause()));
     assert_eq!(ends, [(2, StopCause::NotStarted), (1, StopCause::Revoked)]);
+}
+
+#[test]
+fn no_slot_goes_on_after_the_session_ended() {
+    let mut keeper = keeper(2, "fork");
+    let last = run(&mut keeper, 1, "last");
+    assert!(last.ends_run);
+    // Nobody cancels this run, so its next test begins in the end.
+    let next = run(&mut keeper, 2, "pass");
+    let waited_ms = next.started_wall_ms - last.started_wall_ms;
+    assert!(waited_ms > SESSION_OVER_MS / 2, "the coordinator had only {waited_ms} ms to cancel the run");
 }
 
 #[test]

@@ -235,8 +235,10 @@ fn test(own: &Own, link: &mut Link, item: &Value) -> Option<Value> {
     let seen = if name == "gpus" { format!(", sees {gpus}") } else { String::new() };
     let message = format!("pid {} slot {} before {followed}{seen}", std::process::id(), own.slot);
     let printed = rustix::fs::fstat(io::stdout()).expect("a file").st_size;
+    let stop = if name == "last" { "the session is over" } else { "" };
     link.say(json!({
         "type": "result", "token": token, "outcome": outcome, "message": message, "line": 7, "stdio_bytes": printed,
+        "stop": stop,
     }));
     next
 }

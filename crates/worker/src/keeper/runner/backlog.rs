@@ -24,6 +24,8 @@ pub(super) struct Suite {
     opening: Opening,
     /// Number of runners that were made for the suite.
     pub(super) runners: usize,
+    /// Time until which no runner gets its tests, on the monotonic clock.
+    paused_until_ms: Option<u64>,
 }
 
 impl Suite {
@@ -90,6 +92,25 @@ impl Suites {
 
     pub(super) fn needs_one_runner(&mut self, run: u64) {
         self.known.entry(run).or_default().one_runner = true;
+    }
+
+    /// Keeps the waiting tests of a run from all runners until that time.
+    pub(super) fn pause(&mut self, run: u64, until_ms: u64) {
+        self.known.entry(run).and_modify(|suite| suite.paused_until_ms = Some(until_ms));
+    }
+
+    pub(super) fn is_paused(&self, run: u64) -> bool {
+        self.known.get(&run).is_some_and(|suite| suite.paused_until_ms.is_some())
+    }
+
+    pub(super) fn pauses_end_ms(&self) -> impl Iterator<Item = u64> {
+        self.known.values().filter_map(|suite| suite.paused_until_ms)
+    }
+
+    pub(super) fn end_pauses(&mut self, now_ms: u64) {
+        for suite in self.known.values_mut() {
+            suite.paused_until_ms.take_if(|until_ms| *until_ms <= now_ms);
+        }
     }
 
     pub(super) fn count_runner(&mut self, run: u64) {

@@ -15,7 +15,7 @@ impl Keeper {
         let runners = self.slots.iter().filter_map(|slot| slot.runner.as_ref());
         // Runners get no answers while records are not yet written to the spool.
         let answers = self.unspooled.is_empty();
-        runners.flat_map(move |runner| {
+        let of_runners = runners.flat_map(move |runner| {
             let stay = runner.stay.until_ms();
             // Only one of the two counts: a time in the past would keep the keeper awake.
             let hold = runner.holds_since_ms.map(|since| since + RUNNER_HOLD_MS_MAX).filter(|_| stay.is_none());
@@ -24,11 +24,13 @@ impl Keeper {
             let answer = hold.into_iter().chain(stay).chain(runner.gathers.until_ms()).chain(over);
             let answer = answer.filter(move |_| answers);
             runner.expected_until_ms.into_iter().chain(self.recall_due_ms(runner)).chain(answer)
-        })
+        });
+        of_runners.chain(self.runners.suites.pauses_end_ms())
     }
 
     /// Handles runners that have not connected in time, or that hold up tests.
     pub(in crate::keeper) fn enforce_runners(&mut self, now: Now) -> io::Result<()> {
+        self.runners.suites.end_pauses(now.monotonic_ms);
         for slot in 0..self.slots.len() {
             let Some(runner) = &self.slots[slot].runner else { continue };
             if runner.expected_until_ms.is_some_and(|until| until <= now.monotonic_ms) {

@@ -91,7 +91,8 @@ impl Keeper {
         }
         let takes = runner.takes as usize;
         let yields = self.yields(slot, now) || self.makes_way_for_check(run);
-        let mut next = if yields || over.is_some() { Vec::new() } else { self.next_of_suite(slot, now) };
+        let must_wait = over.is_some() || self.runners.suites.is_paused(run);
+        let mut next = if yields || must_wait { Vec::new() } else { self.next_of_suite(slot, now) };
         next.truncate(takes);
         if next.is_empty() {
             self.nothing_of_suite(slot, now, yields);
@@ -264,7 +265,7 @@ impl Keeper {
     }
 
     fn takes_runner(&self, run: u64, now: Now, without_runner: bool) -> bool {
-        if self.makes_way_for_check(run) {
+        if self.makes_way_for_check(run) || self.runners.suites.is_paused(run) {
             return false;
         }
         let stands = self.stands(run, None, now);

@@ -10,7 +10,7 @@ use super::super::complain;
 use super::super::state::{Keeper, Now};
 use super::pick::program_of;
 use super::process::{Current, Opening, Origin, Runner, Stage};
-use crate::limits::RUNNER_RECONNECT_MS_MAX;
+use crate::limits::{RUNNER_RECONNECT_MS_MAX, SESSION_OVER_MS};
 use crate::system::clock;
 use crate::system::procfs;
 
@@ -80,7 +80,9 @@ impl Keeper {
             }
             Some(RunnerMessage::Result(result)) => {
                 self.test_ended(slot, now, &result);
-                if !result.stop.is_empty() {
+                if let Some(runner) = self.slots[slot].runner.as_ref().filter(|_| !result.stop.is_empty()) {
+                    // Another slot could begin the next test before the coordinator has cancelled it.
+                    self.runners.suites.pause(runner.run, now.monotonic_ms + SESSION_OVER_MS);
                     return self.session_ended(slot, now);
                 }
             }
