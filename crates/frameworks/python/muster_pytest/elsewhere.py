@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     import pytest
 
-_signal, _kill, _Timer = signal.signal, signal.pthread_kill, threading.Timer
+_signal, _kill, _Timer, _UnknownHost = signal.signal, signal.pthread_kill, threading.Timer, socket.gaierror
 
 TAKEN = frozenset((errno.EADDRINUSE, errno.EEXIST, errno.EBUSY))
 # Of a report whose test may do better in another runner.
@@ -58,7 +58,8 @@ def is_taken(error: BaseException) -> bool:
 def is_from_outside(error: BaseException) -> bool:
     """Whether a file, a port or a database has refused something."""
     if isinstance(error, OSError):
-        return error.errno is not None
+        # No other test can make a host unknown.
+        return error.errno is not None and not isinstance(error, _UnknownHost)
     return any(kind.__name__ in DATABASE_ERRORS for kind in type(error).__mro__)
 
 

@@ -366,6 +366,8 @@ class Runner:
         # No test is in flight, so the keeper has no time limit for this.
         self.watchdog = self.watchdog or Watchdog()
         self.watchdog.start(limits.BEFORE_S + limits.BEFORE_ONE_S, self.words.descriptor)
+        # Nobody reads these tracebacks, and one often takes longer than its test.
+        style, self.config.option.tbstyle = getattr(self.config.option, "tbstyle", "auto"), "no"
         for (each, test), following in zip(before, [*(test for _, test in before[1:]), item]):
             if _monotonic() > until:
                 break
@@ -374,6 +376,7 @@ class Runner:
                 self.config.hook.pytest_runtest_protocol(item=test, nextitem=following)
             except self.endings as ending:
                 self.cut_short(test, ending)
+        self.config.option.tbstyle = style
         self.watchdog.stop()
         self.reports = []
 

@@ -53,6 +53,35 @@ def test_several_share_what_is_listed_before_them(suite, keeper):
     assert [runner.until("result")["outcome"] for _ in range(2)] == ["passed", "passed"]
 
 
+def test_repeated_failures_get_no_traceback(suite, keeper):
+    folder = suite(
+        conftest="""
+        def pytest_runtest_logreport(report):
+            with open("shown", "a") as shown:
+                shown.write(f"{report.head_line} " if "in the source" in report.longreprtext else "")
+        """,
+        test_a="""
+        def test_0(): 1 / 0  # in the source
+        def test_1(): 1 / 0  # in the source
+        """,
+    )
+    names = keeper.load()
+    assert keeper.fork(0, 2).run(names[1], in_order=True)[0]["outcome"] == "failed"
+    assert (folder / "shown").read_text() == "test_1 "
+
+
+def test_an_unknown_host_is_no_collision(suite, keeper):
+    suite(
+        test_a="""
+        import errno, socket
+        def test_0(): raise socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
+        def test_1(): raise OSError(errno.ECONNREFUSED, "Connection refused")
+        """
+    )
+    names = keeper.load()
+    assert [result.get("doubtful") for result in keeper.fork(0, 2).run(*names)] == [None, True]
+
+
 def test_a_failure_behind_later_tests_is_doubtful(suite, keeper):
     suite(
         test_a="""
