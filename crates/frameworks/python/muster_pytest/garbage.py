@@ -9,9 +9,13 @@ from __future__ import annotations
 import gc
 import sys
 import warnings
-from typing import Any
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
 
 from muster_pytest import limits
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 ALL, YOUNG = 2, 1
 
@@ -48,6 +52,18 @@ class Loading:
                 # The suite may have replaced it for good.
                 if getattr(gc, name) == getattr(self, name):
                     setattr(gc, name, original)
+
+
+@contextmanager
+def paused() -> Iterator[None]:
+    """For making many objects that all stay."""
+    collects = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if collects:
+            gc.enable()
 
 
 def collect_until_clean(iterations: int = 5) -> None:

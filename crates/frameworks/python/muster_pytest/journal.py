@@ -77,6 +77,11 @@ def encode(record):
         return _pickle(portable(record), 5)
 
 
+def framed(record: dict[str, object]) -> bytes:
+    data = encode(record)
+    return SIZE.pack(len(data)) + data
+
+
 def portable(value):
     if isinstance(value, dict):
         return {portable(key): portable(item) for key, item in value.items()}
@@ -103,6 +108,8 @@ class Journal:
         self.bundled = config.pluginmanager.get_plugin("muster").context.bundles
         # Under which the test in flight was given.
         self.name = ""
+        # Its warnings, which count only together with its reports.
+        self.warnings: list[dict[str, object]] = []
 
     def begin(self, name):
         if not self.size:
@@ -111,7 +118,7 @@ class Journal:
         if self.bundled:
             # The submitting command counts these records to notice missing reports.
             self.append({"began": name})
-        self.name = name
+        self.name, self.warnings = name, []
         if self.flight is not None:
             self.flight.put(name)
 
@@ -122,6 +129,8 @@ class Journal:
     def keep(self, item, reports):
         if not self.path:
             return
+        if self.warnings:
+            self.append(*self.warnings)
         nodeid = item.nodeid
         failed = [report for report in reports if report.failed]
         if failed:
@@ -138,7 +147,7 @@ class Journal:
 
     def keep_warning(self, warning, when, nodeid, location):
         message, category = warning.message, warning.category
-        self.append(
+        self.warnings.append(
             {
                 "warning": str(message),
                 "category": [category.__module__, category.__qualname__],
@@ -167,19 +176,19 @@ class Journal:
         if names:
             self.append({"left": names})
 
-    def append(self, record):
+    def append(self, *records):
         if not self.path:
             return
-        record["at"] = at = _clock(_steady)
-        data = encode(record)
+        at = _clock(_steady)
+        data = b"".join(framed({**record, "at": at}) for record in records)
         if self.size + len(data) > limits.JOURNAL_BYTES_MAX:
-            data = encode({"full": True, "at": at})
+            data = framed({"full": True, "at": at})
             self.path, path = "", self.path
         else:
             path = self.path
         descriptor = _open(path, _flags, 0o600)
         try:
-            self.size += _write(descriptor, SIZE.pack(len(data)) + data)
+            self.size += _write(descriptor, data)
         finally:
             _close(descriptor)
 

@@ -16,7 +16,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import pytest
 
-from muster_pytest import beside, child, journal, processes, reordered
+from muster_pytest import beside, child, garbage, journal, processes, reordered
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -56,7 +56,7 @@ def records(config: pytest.Config, directory: str) -> tuple[list[Record], list[s
     """Of all runners, in the order of their times; and the tests whose runners died."""
     found: list[Record] = []
     for name in journals(directory) if directory else ():
-        with open(os.path.join(directory, name), "rb") as file:
+        with open(os.path.join(directory, name), "rb") as file, garbage.paused():
             found += of_runner(config, file, pickle.loads)
     found.sort(key=lambda record: record["at"])
     return found, list(journal.died(directory)) if directory else []

@@ -110,6 +110,27 @@ def test_only_the_last_result_reaches_the_controller(suite, keeper):
     assert (code, said.splitlines()[-1]) == (0, "{'passed': 3, 'failed': 1}")
 
 
+def test_warnings_of_a_checked_test_count_once(suite, keeper):
+    suite(
+        conftest="""
+        def pytest_terminal_summary(terminalreporter):
+            terminalreporter.write_line(f"warnings: {len(terminalreporter.stats['warnings'])}")
+        """,
+        test_a="""
+        import warnings
+        def test_0(): pass
+        def test_1(): assert warnings.warn("careful") or warnings.warn("very careful")
+        """,
+    )
+    names = keeper.load()
+    runners = [keeper.fork(slot, 2) for slot in range(2)]
+    assert runners[0].run(names[1])[0]["doubtful"]
+    assert runners[1].run(names[1], in_order=True)[0]["outcome"] == "failed"
+    for runner in runners:
+        runner.stop()
+    assert "warnings: 2" in keeper.finish()[1]
+
+
 def test_checks_of_many_files_share_a_process(suite, keeper):
     suite(**{f"test_{file}": "".join(f"def test_{test}(): assert False\n" for test in range(2)) for file in range(12)})
     names = keeper.load()
