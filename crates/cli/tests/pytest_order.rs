@@ -177,6 +177,61 @@ fn test_may_need_an_earlier_file() {
     suite.muster(&["--slots", "2"]).exits(0).says("17 selected = 17 passed").says("passed in pytest's: test_b.py");
 }
 
+/// The first test ends only when another runner has come to `test_done`.
+const OPEN_UNTIL_DONE: &str = "\
+import os, time, pytest
+
+def test_open():
+    with open('opened', 'a') as log: print(os.getpid(), file=log)
+    while not os.path.exists('done'): time.sleep(0.01)
+
+@pytest.mark.parametrize('number', range(8))
+def test_look(number): pass
+";
+
+const OPENED_SHOP: &str = "\
+import pytest, shop
+
+@pytest.fixture(scope='session', autouse=True)
+def opened(request):
+    shop.GOODS[:] = ['bread'] if request._pyfuncitem.name == 'test_open' else []
+    yield
+    shop.GOODS.clear()
+";
+
+const DELIVERY: &str = "\
+import shop
+def test_deliver(): shop.GOODS.append('milk')
+def test_buy(): assert shop.GOODS == ['bread', 'milk']
+def test_broken(): assert shop.GOODS == []
+";
+
+/// Returns how often the first test has run.
+fn openings(options: &[&str], more: &[(&str, &str)]) -> Option<usize> {
+    let files = [SHOP, ("conftest.py", OPENED_SHOP), ("test_a.py", OPEN_UNTIL_DONE), ("test_b.py", DELIVERY)];
+    let suite = Suite::new(&[&files, more].concat())?;
+    let done = suite.muster(&[&["--slots", "2", "--group-by", "file"], options].concat()).exits(1);
+    done.says("assert ['bread', 'milk'] == []").says("passed in pytest's: test_b.py::test_buy");
+    Some(suite.sandbox.lines("opened").len())
+}
+
+const DONE: (&str, &str) = ("test_c.py", "def test_done(): open('done', 'w').close()");
+
+#[test]
+fn first_runner_goes_on_to_check_failures() {
+    for options in [&[][..], &["--fail-fast"]] {
+        let Some(count) = openings(options, &[DONE]) else { return };
+        assert_eq!(count, 1);
+    }
+}
+
+#[test]
+fn suite_with_locks_is_checked_alone() {
+    let locks = ("muster.toml", "[[override]]\ntests = 'test_c.py::*'\nlocks = 'shelf'\n");
+    let Some(count) = openings(&[], &[DONE, locks]) else { return };
+    assert_eq!(count, 2);
+}
+
 /// The first test holds a directory until the other has failed on it, and its runner holds it until the end.
 #[test]
 fn collision_is_checked_alone() {

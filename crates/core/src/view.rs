@@ -140,6 +140,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         group: spec.group,
         isolate: task.goes_alone(),
         batched,
+        has_locks: spec.exclusive || !spec.locks.is_empty(),
         confirms,
         company,
         earlier_files: if is_doubted && run.is_suite() {

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::io;
 
 use muster_frameworks::adapter::Dialect;
-use muster_frameworks::runner_protocol::{Batch, Hello, Item, KeeperMessage, Program, RunnerMessage};
+use muster_frameworks::runner_protocol::{Batch, Hello, Item, KeeperMessage, Ordered, Program, RunnerMessage};
 
 use crate::company::Company;
 use crate::libtest::Libtest;
@@ -42,7 +42,7 @@ impl Runner {
     fn serve(&mut self) -> io::Result<()> {
         let mut libtest = Libtest::default();
         loop {
-            self.link.say(&RunnerMessage::Want { items: BATCH_ITEMS_MAX })?;
+            self.link.say(&RunnerMessage::Want { items: BATCH_ITEMS_MAX, ordered: Ordered::No })?;
             let batch = loop {
                 match self.link.hear()? {
                     Some(KeeperMessage::Run(batch)) => break batch,

@@ -120,6 +120,8 @@ pub(crate) const STRETCH_LOW: usize = 1;
 pub(crate) const STRETCH_AHEAD_FACTOR: u64 = 4;
 /// The runner that takes over the end of the list gets half of the work, and one of this many parts more.
 pub(crate) const STRETCH_LEAD_PARTS: u64 = 16;
+/// Most work that other slots leave to a runner which would repeat it to check a failure.
+pub(crate) const CATCH_UP_US_MAX: u64 = 5_000_000;
 /// Time that a test may hold up those behind it in its runner, if another slot could run them.
 pub(crate) const RECALL_MS: u64 = 30;
 /// Number of failures of a file that checks in the listed order must confirm before further ones are final at once.

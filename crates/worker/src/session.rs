@@ -327,6 +327,7 @@ impl<'a> Session<'a> {
             company: lease.company,
             earlier_files: lease.earlier_files,
             has_passed: false,
+            has_locks: lease.has_locks,
             expected_us: lease.expected_us,
             slots,
             gpus,

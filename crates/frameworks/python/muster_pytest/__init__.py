@@ -36,6 +36,7 @@ run: tests may have changed either.
     processes.py    what a runner knows of processes that the template has started
     runner.py       executes tests
     whole.py        executes all tests in the process that has loaded them
+    checks.py       which failures are checked
     sequence.py     whether tests ran in the order of the listing
     durations.py    ... and how long the earlier ones take
     following.py    the next test, while it is not known

@@ -13,13 +13,11 @@ from itertools import islice
 import pytest
 from _pytest.runner import CallInfo
 
-from muster_pytest import capture, elsewhere, journal, limits, outcome, output, reordered, shape, wire
+from muster_pytest import capture, elsewhere, limits, outcome, output, shape, wire
 from muster_pytest.added import Added
-from muster_pytest.durations import Durations
+from muster_pytest.checks import Checks
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
 from muster_pytest.listing import Stand
-from muster_pytest.overwrites import Overwrites
-from muster_pytest.sequence import Sequence
 from muster_pytest.setups import Setups
 from muster_pytest.watchdog import Watchdog
 
@@ -98,9 +96,7 @@ class Runner:
         self.owed = None
         self.leftover_failed = False
         # None: everything runs in the order of the listing.
-        self.sequence = self.new_sequence()
-        self.confirmed = reordered.remembered(self.config, reordered.CONFIRMED)
-        self.overwrites = Overwrites(context.directory)
+        self.checks = self.new_checks()
         self.idle = Idle(session.config)
         self.setups = Setups(self.idle)
         self.added = Added(session)
@@ -108,9 +104,8 @@ class Runner:
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
 
-    def new_sequence(self) -> "Sequence | None":
-        shared = self.context.only_worker and self.context.directory
-        return Sequence(self.tests, Durations(self.context.directory) if shared else None)
+    def new_checks(self) -> "Checks | None":
+        return Checks(self.config, self.context, self.tests, self.journal)
 
     def guard(self, words):
         """Capturing has begun, and `words` shows the stacks: both need descriptors that a test may close."""
@@ -139,7 +134,8 @@ class Runner:
         while not self.knows_more() and self.hear(0):
             pass
         if not (self.wanting or self.knows_more()):
-            self.connection.send({"type": "want", "items": limits.AHEAD_MAX})
+            ordered = self.checks.sequence.ordered() if self.checks is not None else "no"
+            self.connection.send({"type": "want", "items": limits.AHEAD_MAX, "ordered": ordered})
             self.wanting = True
 
     def knows_more(self):
@@ -161,7 +157,7 @@ class Runner:
             self.wanting = self.drained = False
         elif kind == "drained":
             self.wanting = False
-            self.drained = True
+            self.drain()
         elif kind == "recall":
             self.drop_given()
         elif kind == "stop":
@@ -169,6 +165,11 @@ class Runner:
         else:
             raise ValueError(f"the keeper sent a {kind!r}, which is not known")
         return True
+
+    def drain(self) -> None:
+        self.drained = True
+        if self.checks is not None:
+            self.checks.sequence.has_torn_down = True
 
     def hear_all(self) -> None:
         while self.hear(0):
@@ -283,8 +284,8 @@ class Runner:
 
     def execute(self, entry, item):
         note, has_exited = "", False
-        if self.sequence is not None:
-            self.sequence.add(entry["item"])
+        if self.checks is not None:
+            self.checks.sequence.add(entry["item"])
         self.tear_down_before(item)
         began = _monotonic()
         try:
@@ -304,10 +305,10 @@ class Runner:
         if not note and elsewhere.judge(entry, self.reports, result):
             self.leave()
             return result, ""
-        if self.sequence is not None:
-            self.sequence.took(entry["item"], _monotonic() - began)
+        if self.checks is not None:
+            self.checks.sequence.took(entry["item"], _monotonic() - began)
             if not has_exited:
-                self.judge_order(entry, item, result, collided, _monotonic() - began)
+                self.checks.judge(entry, item, result, collided, _monotonic() - began)
         doubtful = "doubtful" in result
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")
@@ -324,45 +325,25 @@ class Runner:
         text = self.renderer.render(self.reports, note, entry.get("color"))
         if not doubtful:
             self.journal.keep(item, self.reports)
-        if self.sequence is not None and entry.get("in_order") and not entry.get("confirms") and result["outcome"] == "passed":
-            self.journal.keep_reordered(item.nodeid, self.sequence.can_repeat_all(entry["item"]))
+        if self.checks is not None and result["outcome"] == "passed":
+            self.checks.note_pass(entry, item)
         return result, text
 
     def leave(self):
         self.leaving = True
         self.given.clear()
 
-    def judge_order(self, entry: dict, item: pytest.Item, result: dict, collided: bool, seconds: float) -> None:
-        """Marks a failure whose test is to run once more, behind those that are listed before it."""
-        if result["outcome"] != "failed":
-            return
-        failure = reordered.signature(item.nodeid, result)
-        if not entry.get("in_order") and not entry.get("settled"):
-            result.update(self.sequence.doubt(entry["item"], failure in self.confirmed, collided))
-            # This comes last: two runners that watch each other see nothing.
-            may_watch = "doubtful" not in result and failure not in self.confirmed and entry.get("others") and self.context.directory
-            folders = {str(self.config.invocation_params.dir), str(item.path.parent)}
-            if may_watch and self.overwrites.are_beside(folders, entry["item"], seconds):
-                result.update(self.sequence.doubt(entry["item"], is_known=False, collided=True))
-            if "doubtful" in result and self.context.failures_max:
-                result["may_stop"] = True
-        if "doubtful" not in result and (failure in self.confirmed or entry.get("in_order")):
-            self.journal.keep_confirmed(failure)
-
     def missing_before(self, entry):
-        """What is listed before the test and did not run here, but for what has ended its process. How that ends is known already."""
-        if self.sequence is None:
-            return []
-        directory = self.context.directory
-        over = set(journal.died(directory)) if directory else set()
-        missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()))
-        before = [(each, self.tests[each]) for each in missing if each not in over]
-        return [(each, test) for each, test in before if not isinstance(test, Stand)]
+        return self.checks.missing_before(entry) if self.checks is not None else []
 
     def run_before(self, entry, item):
         """Runs that. Where it takes too long, the test runs without the rest of it."""
         before = self.missing_before(entry)
         until = _monotonic() + limits.BEFORE_S
+        # Until its result is sent, the time limit of the last test runs on.
+        self.connection.flush()
+        self.tear_down_before(before[0][1] if before else item)
+        owed, self.owed = self.owed, None
         # No test is in flight, so the keeper has no time limit for this.
         self.watchdog = self.watchdog or Watchdog()
         self.watchdog.start(limits.BEFORE_S + limits.BEFORE_ONE_S, self.words.descriptor)
@@ -371,12 +352,12 @@ class Runner:
         for (each, test), following in zip(before, [*(test for _, test in before[1:]), item]):
             if _monotonic() > until:
                 break
-            self.sequence.add(each)
+            self.checks.sequence.add(each)
             try:
                 self.config.hook.pytest_runtest_protocol(item=test, nextitem=following)
             except self.endings as ending:
                 self.cut_short(test, ending)
-        self.config.option.tbstyle = style
+        self.config.option.tbstyle, self.owed = style, owed
         self.watchdog.stop()
         self.reports = []
 
@@ -384,7 +365,7 @@ class Runner:
         """The test ended the run, as pytest.exit() does. What is left is torn down as part of it."""
         name = "pytest.exit" if isinstance(ending, pytest.exit.Exception) else type(ending).__name__
         said = str(getattr(ending, "msg", None) or ending)
-        self.drained = True
+        self.drain()
         self.undecided = False
         call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(None), "teardown")
         if call.excinfo is not None:

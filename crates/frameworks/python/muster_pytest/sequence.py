@@ -32,7 +32,9 @@ class Sequence:
         self.names = list(tests)
         self.positions = {name: position for position, name in enumerate(tests)}
         self.durations = durations
-        self.highest = -1
+        self.highest = self.last = -1
+        # Fixtures that pytest would have kept may be gone.
+        self.has_torn_down = False
         self.ran: set[str] = set()
         self.ran_by_file: dict[str, int] = {}
         # Files in which a failure was doubted, and whether their checks share one process.
@@ -47,11 +49,24 @@ class Sequence:
         return files
 
     def add(self, name: str) -> None:
+        self.last = self.positions[name]
         if name not in self.ran:
             self.ran.add(name)
             file = file_of(name)
             self.ran_by_file[file] = self.ran_by_file.get(file, 0) + 1
-            self.highest = max(self.highest, self.positions[name])
+            self.highest = max(self.highest, self.last)
+
+    def ordered(self) -> str:
+        """Whether all earlier tests of the `suite`, or of the `file`, have run here before the last one."""
+        if self.has_torn_down or not 0 <= self.last == self.highest:
+            return "no"
+        if len(self.ran) > self.last:
+            return "suite"
+        return "file" if self.has_file_until(self.last) else "no"
+
+    def has_file_until(self, position: int) -> bool:
+        file = file_of(self.names[position])
+        return self.ran_by_file[file] > bisect_left(self.files[file], position)
 
     def took(self, name: str, seconds: float) -> None:
         if self.durations is not None:
@@ -85,7 +100,7 @@ class Sequence:
             if is_last and len(self.ran) > position:
                 return {}
             repeats_all = not is_known and self.can_repeat_all(name, estimate=True)
-            if is_last and self.ran_by_file[file] > bisect_left(self.files[file], position) and not repeats_all:
+            if is_last and self.has_file_until(position) and not repeats_all:
                 return {}
             self.doubted[file] = repeats_all or len(self.doubted) >= limits.DOUBTED_FILES_MAX
-        return {"doubtful": True, "shares_check": self.doubted[file]}
+        return {"doubtful": True, "shares_check": self.doubted[file], "collided": collided and not is_known}

@@ -49,7 +49,7 @@ class WholeSession(Runner):
         capture.write_through()
         self.guard(child.show_stacks(session.config))
 
-    def new_sequence(self) -> None:
+    def new_checks(self) -> None:
         return None
 
     def serve(self) -> None:

@@ -53,6 +53,49 @@ def test_several_share_what_is_listed_before_them(suite, keeper):
     assert [runner.until("result")["outcome"] for _ in range(2)] == ["passed", "passed"]
 
 
+def test_a_runner_says_how_far_it_is_in_order(suite, keeper):
+    suite(**{f"test_{file}": "def test_0(): pass\ndef test_1(): pass\n" for file in "ab"})
+    names = keeper.load()
+
+    def said(*positions):
+        runner = keeper.fork(0, 2)
+        runner.run(*(names[position] for position in positions))
+        wants = [message["ordered"] for message in runner.messages if message["type"] == "want"]
+        wants += [runner.until("want")["ordered"] for _ in range(len(positions) + 1 - len(wants))]
+        return wants[1 : len(positions) + 1]
+
+    assert said(0, 1, 3) == ["suite", "suite", "no"]
+    assert said(2, 3, 0) == ["file", "file", "no"]
+
+
+def test_a_result_does_not_wait_for_repeated_tests(suite, keeper):
+    folder = suite(
+        test_a="""
+        import os, time
+        def test_0(): pass
+        def test_1():
+            while not os.path.exists("seen"): time.sleep(0.01)
+        def test_2(): pass
+        """
+    )
+    names = keeper.load()
+    runner = keeper.fork(0, 2)
+    runner.until("want")
+    runner.give(names[0], names[2], in_order=True)
+    runner.until("result")
+    (folder / "seen").touch()
+    runner.until("want")
+    runner.channel.send("drained")
+    assert runner.until("result")["outcome"] == "passed"
+
+
+def test_a_collision_after_catching_up_is_doubtful(suite, keeper):
+    suite(test_a="def test_0(): pass\ndef test_1(): assert False\ndef test_2(): open('missing')\n")
+    names = keeper.load()
+    results = keeper.fork(0, 2).run(*names[1:], in_order=True, catches_up=True)
+    assert [(result["outcome"], result.get("collided")) for result in results] == [("failed", None), ("failed", True)]
+
+
 def test_repeated_failures_get_no_traceback(suite, keeper):
     folder = suite(
         conftest="""

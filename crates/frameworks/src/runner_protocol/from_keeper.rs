@@ -77,6 +77,9 @@ pub struct Item {
     /// The test runs after all tests that are listed before it in its file.
     #[serde(default, skip_serializing_if = "is_default")]
     pub in_order: bool,
+    /// With `in_order`: the runner was not made for this check, so a failure may be doubtful again.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub catches_up: bool,
     /// With `in_order`: the earlier tests of these files run before it, too.
     #[serde(default, skip_serializing_if = "is_default")]
     pub earlier_files: Vec<String>,

@@ -33,6 +33,9 @@ pub enum RunnerMessage {
         /// Maximum number of tests to send at once.
         #[serde(default = "one")]
         items: u32,
+        /// How far the runner has run its tests as the framework would have.
+        #[serde(default, skip_serializing_if = "is_default")]
+        ordered: Ordered,
     },
     /// A test begins.
     Start {
@@ -53,6 +56,19 @@ pub enum RunnerMessage {
 
 fn one() -> u32 {
     1
+}
+
+/// The tests that a runner has run before its last one, without having torn down what they share.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ordered {
+    /// Earlier tests of the file are missing, or later ones have run.
+    #[default]
+    No,
+    /// All earlier tests of the file.
+    File,
+    /// All earlier tests of the suite.
+    Suite,
 }
 
 /// Identity of a template or runner.
@@ -128,6 +144,9 @@ pub struct TestResult {
     /// The doubtful test is checked in one process with such tests of other files, while no other runner runs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub shares_check: bool,
+    /// The doubtful test may have met another runner, so its check must run alone.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub collided: bool,
     /// The failure of the doubtful test may end the run, so later tests wait for its check.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_stop: bool,

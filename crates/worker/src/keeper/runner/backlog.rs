@@ -37,6 +37,11 @@ impl Suite {
     }
 }
 
+/// Returns the index of the test at this position.
+pub(super) fn index_at(place: u64) -> u32 {
+    place as u32
+}
+
 /// All suites, by run key.
 #[derive(Default)]
 pub(in super::super) struct Suites {
@@ -55,6 +60,12 @@ impl Suites {
     pub(in super::super) fn take(&mut self, token: u64) -> Option<Start> {
         let (run, place) = self.places.remove(&token)?;
         self.known.get_mut(&run)?.waiting.remove(&place)
+    }
+
+    /// Returns the first index of a test's group if that stays whole, otherwise the test's own.
+    pub(super) fn begin_of(&self, start: &Start) -> u32 {
+        let task = start.task.unwrap_or_default();
+        self.known.get(&task.run).and_then(|suite| suite.begins.get(&start.group)).map_or(task.index, |begin| *begin)
     }
 
     pub(super) fn waiting(&self) -> usize {

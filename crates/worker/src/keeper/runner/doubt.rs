@@ -1,23 +1,16 @@
 //! Tests that failed out of the listed order or beside other tests, and that run once more in that order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use muster_proto::v1::Start;
 
 use super::super::state::{Keeper, Slot};
+use super::order::Check;
 use super::pick::program_of;
 use super::process::Runner;
-use super::stretch::file_of;
+use super::stretch::{file_of, index_of, run_of};
 use super::suite::ORDINARY;
 use crate::limits::CHECKED_FAILURES_MAX;
-
-fn run_of(start: &Start) -> u64 {
-    start.task.unwrap_or_default().run
-}
-
-fn index_of(start: &Start) -> u32 {
-    start.task.unwrap_or_default().index
-}
 
 /// Returns the file or program whose tests a check repeats.
 fn scope_of(start: &Start) -> &str {
@@ -30,7 +23,24 @@ pub(super) fn company_of(checked: &[Start]) -> Vec<String> {
     checked.iter().flat_map(|start| &start.company).filter(|name| seen.insert(*name)).cloned().collect()
 }
 
-fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
+/// Takes the last test of the queue, which is in doubt. If any check of its file is shared, all become so: otherwise
+/// the file would be repeated twice.
+fn join_checks(doubtful: &mut BTreeMap<(u64, u64), Check>, queue: &VecDeque<Start>) {
+    let Some(last) = queue.back() else { return };
+    let key = |start: &Start| (run_of(start), start.token);
+    let is_of_file =
+        |start: &&Start| run_of(start) == run_of(last) && !start.confirms && file_of(start) == file_of(last);
+    let mut others = queue.iter().rev().skip(1).filter(is_of_file);
+    // The others agree already, so the newest of them speaks for all.
+    let is_shared = |start: &Start| doubtful.get(&key(start)).map(|check| check.shared);
+    if others.find_map(is_shared).is_some_and(|shared| Some(shared) != is_shared(last)) {
+        for start in queue.iter().filter(is_of_file) {
+            doubtful.entry(key(start)).and_modify(|check| check.shared = true);
+        }
+    }
+}
+
+pub(super) fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
     runner.current.iter().map(|current| &current.start).chain(&runner.fed).chain(&runner.reserved)
 }
 
@@ -61,12 +71,23 @@ impl Keeper {
     /// the cause of its failure.
     pub(in super::super) fn check_in_order(&mut self, start: &mut Start) {
         start.isolate = true;
-        self.runners.doubtful.insert((run_of(start), start.token), false);
+        self.runners.doubtful.insert((run_of(start), start.token), Check { shared: false, needs_process: true });
+    }
+
+    /// Queues a test that its runner has doubted.
+    pub(super) fn wait_for_check(&mut self, start: Start, check: Check) {
+        for runner in self.slots.iter_mut().filter_map(|slot| slot.runner.as_mut()) {
+            if runner.run == run_of(&start) && !self.runners.with_locks.contains(&runner.run) {
+                runner.catch_up.note_doubt(&start, check);
+            }
+        }
+        self.queue.push_back(Start { isolate: true, ..start });
+        join_checks(&mut self.runners.doubtful, &self.queue);
     }
 
     /// Returns whether the check of a test shares its process with other files; `None` if the test is not in doubt.
     fn shares_check(&self, start: &Start) -> Option<bool> {
-        self.runners.doubtful.get(&(run_of(start), start.token)).copied()
+        self.runners.doubtful.get(&(run_of(start), start.token)).map(|check| check.shared)
     }
 
     fn are_checked_together(&self, one: &Start, other: &Start) -> bool {
@@ -84,6 +105,13 @@ impl Keeper {
         let run = run_of(start);
         let mut open = self.runners_of(run).flat_map(held_by).chain(self.runners.suites.tests_of(run));
         open.any(|other| index_of(other) < index_of(start) && (shares || scope_of(other) == scope_of(start)))
+    }
+
+    /// Returns true if more tests of this file may fail. One check for all of them repeats the file only once.
+    fn has_later_tests(&self, start: &Start) -> bool {
+        let run = run_of(start);
+        let mut open = self.runners_of(run).flat_map(held_by).chain(self.runners.suites.tests_of(run));
+        !start.confirms && !self.runners.stop_early.contains(&run) && open.any(|other| file_of(other) == file_of(start))
     }
 
     /// Returns true if a shared check waits only for other runners. It comes after all other tests, unless its result
@@ -123,6 +151,7 @@ impl Keeper {
         reserved.any(|first| self.are_checked_together(first, start))
             || self.has_shared_check_running(run)
             || self.has_earlier_tests(start, false)
+            || self.has_later_tests(start)
     }
 
     /// Returns the tests for a runner that was created for this test alone. If the test is in doubt, others in doubt are
@@ -149,6 +178,19 @@ impl Keeper {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn checks_of_a_file_join_the_shared_one() {
+        let (mut doubtful, mut queue) = (BTreeMap::new(), VecDeque::new());
+        let failures =
+            [("a.py::t", false), ("b.py::t", false), ("a.py::u", true), ("b.py::u", false), ("a.py::v", false)];
+        for (token, (item, shared)) in (1..).zip(failures) {
+            doubtful.insert((0, token), Check { shared, needs_process: false });
+            queue.push_back(Start { token, item: item.into(), ..Start::default() });
+            join_checks(&mut doubtful, &queue);
+        }
+        assert_eq!(doubtful.values().map(|check| check.shared).collect::<Vec<_>>(), [true, false, true, false, true]);
+    }
 
     #[test]
     fn file_is_settled_by_failures_without_a_pass() {

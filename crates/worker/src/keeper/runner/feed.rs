@@ -15,6 +15,7 @@ use super::super::needs::Needs;
 use super::super::spawn::Failure;
 use super::super::state::{Keeper, Now};
 use super::doubt::company_of;
+use super::order::CatchUp;
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
 use super::process::{Opening, Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
@@ -149,7 +150,8 @@ impl Keeper {
             .iter()
             .zip(paths)
             .map(|(start, (output, metrics))| {
-                let in_order = self.runners.doubtful.contains_key(&(run, start.token));
+                let catches_up = runner.catch_up.tokens.contains(&start.token);
+                let in_order = catches_up || self.runners.doubtful.contains_key(&(run, start.token));
                 let traceparent = self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start));
                 let (token, item, confirms) = (start.token, start.item.clone(), start.confirms);
                 let settled = self.runners.checked.is_settled(start);
@@ -162,6 +164,7 @@ impl Keeper {
                     output,
                     metrics,
                     in_order,
+                    catches_up,
                     earlier_files,
                     settled,
                     confirms,
@@ -180,6 +183,7 @@ impl Keeper {
         if whole {
             runner.claims.insert(group);
         }
+        runner.catch_up.said = None;
         runner.fed.extend(batch);
         if !told {
             self.runner_is_lost(slot, now);
@@ -275,6 +279,7 @@ impl Keeper {
             group: group.unwrap_or(0),
             at: None,
             opening: Opening::default(),
+            catch_up: CatchUp::default(),
             since_ms: now.monotonic_ms,
             told_drained: false,
             recalled: false,

@@ -5,12 +5,14 @@
 //! differs: [`ends`].
 
 mod backlog;
+mod catch_up;
 mod choose;
 mod control;
 mod doubt;
 mod ends;
 mod feed;
 mod hub;
+mod order;
 mod pick;
 mod process;
 mod recall;
@@ -49,10 +51,11 @@ pub(super) struct Runners {
     /// Tokens of tests that were handed to a runner but must no longer run.
     revoked: BTreeSet<u64>,
     /// Runs and tokens of tests that run once more, after the tests that are listed before them.
-    /// The value is true if the check shares its process with other files.
-    doubtful: BTreeMap<(u64, u64), bool>,
+    doubtful: BTreeMap<(u64, u64), order::Check>,
     /// Runs that a failure in doubt may end.
     stop_early: BTreeSet<u64>,
+    /// Runs in which some tests must not run beside others.
+    with_locks: BTreeSet<u64>,
     checked: doubt::Checked,
     suspects: Suspects,
     pub(super) suites: Suites,
@@ -99,6 +102,7 @@ impl Runners {
         self.suites.forget(run);
         self.drained.remove(&run);
         self.stop_early.remove(&run);
+        self.with_locks.remove(&run);
         self.suspects.forget(run);
         self.checked.forget(run);
         self.groups_that_go_on.retain(|(of, _)| *of != run);
@@ -115,6 +119,7 @@ impl Runners {
     pub(super) fn has_work(&mut self, start: &Start) {
         let run = start.task.unwrap_or_default().run;
         self.drained.remove(&run);
+        self.with_locks.extend(start.has_locks.then_some(run));
         if start.group_goes_on {
             self.groups_that_go_on.insert((run, start.group));
         } else if start.group > 0 {

@@ -9,6 +9,7 @@ use muster_proto::v1::Start;
 
 use super::super::attempt::Attempt;
 use super::super::spawn::Context;
+use super::order::CatchUp;
 use crate::limits::GROUP_WAIT_MS_MAX;
 
 /// Bit that marks the tokens of templates and runners. No lease has it.
@@ -105,6 +106,7 @@ pub(crate) struct Runner {
     /// Position of that test in the listing.
     pub(super) at: Option<u64>,
     pub(super) opening: Opening,
+    pub(super) catch_up: CatchUp,
     /// Time when the runner was made, on the monotonic clock.
     pub(super) since_ms: u64,
     /// True if the runner was told that no tests follow the ones it has.

@@ -19,6 +19,10 @@ impl Keeper {
         if runner.at.is_none() || runner.fed.is_empty() || runner.recalled || runner.wants || runner.stopping {
             return None;
         }
+        if !runner.catch_up.tokens.is_empty() {
+            // No other runner has run the earlier tests.
+            return None;
+        }
         let is_idle = |slot: &Slot| slot.is_free() || slot.runner.as_ref().is_some_and(Runner::is_free);
         // It would set up the fixtures of its session a second time.
         let has_torn_down = |other: &Runner| other.id != runner.id && other.keeps_process && other.told_drained;

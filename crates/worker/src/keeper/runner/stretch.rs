@@ -12,7 +12,8 @@ use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::Start;
 
 use crate::limits::{
-    STRETCH_AHEAD_FACTOR, STRETCH_CUT_US, STRETCH_LEAD_PARTS, STRETCH_TESTS_MAX, STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US,
+    CATCH_UP_US_MAX, STRETCH_AHEAD_FACTOR, STRETCH_CUT_US, STRETCH_LEAD_PARTS, STRETCH_TESTS_MAX,
+    STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US,
 };
 
 /// Tests of a suite that no runner has yet, by their position in the listing. Tests of a group that stays whole follow
@@ -30,6 +31,8 @@ pub(super) struct Stand {
     pub(super) opening_us: u64,
     /// Time until the runner has finished the tests that it was given.
     pub(super) busy_us: u64,
+    /// Index of a test that the runner will check after the earlier ones; 0 if there is none.
+    pub(super) goal: u32,
 }
 
 /// Known facts about the duration of tests.
@@ -138,7 +141,8 @@ impl Gap<'_> {
             // Another runner repeats the setup of the group. The owner may reach the test in about that time.
             let setup_us = if divides[0] { opening_us.saturating_sub(pace.of(start)) } else { 0 };
             let off_us = before_us.abs_diff(keeps_us) + worse_us + setup_us;
-            let helps = setup_us + setup_us / 2 <= before_us && !pace.together(group, start.group);
+            let is_repeated = index_of(start) < owner.goal && all_us <= CATCH_UP_US_MAX;
+            let helps = setup_us + setup_us / 2 <= before_us && !pace.together(group, start.group) && !is_repeated;
             if helps && best.is_none_or(|(least, ..)| off_us < least) {
                 best = Some((off_us, all_us + owner.busy_us - before_us, *index));
             }
@@ -146,6 +150,14 @@ impl Gap<'_> {
         }
         best.map(|(_, us, from)| (us, from))
     }
+}
+
+pub(super) fn run_of(start: &Start) -> u64 {
+    start.task.unwrap_or_default().run
+}
+
+pub(super) fn index_of(start: &Start) -> u32 {
+    start.task.unwrap_or_default().index
 }
 
 /// Returns the part of a test's name that identifies its file.
@@ -230,6 +242,16 @@ mod tests {
         assert_eq!(first(&waiting, at(70, 0), &others), Some(30));
         waiting.retain(|index, _| !(20..60).contains(index));
         assert_eq!(first(&waiting, at(70, 0), &others), Some(95));
+    }
+
+    #[test]
+    fn runner_keeps_the_tests_before_its_check() {
+        let checking = [Stand { goal: 200, ..at(0, 0) }];
+        let mut waiting = even(100, |_| 0);
+        waiting.remove(&0);
+        assert_eq!(first(&waiting, at(300, 0), &checking), None);
+        waiting.values_mut().for_each(|start| start.expected_us = CATCH_UP_US_MAX / 10);
+        assert!(first(&waiting, at(300, 0), &checking).is_some(), "too long to leave a slot idle");
     }
 
     #[test]

@@ -51,7 +51,7 @@ impl Keeper {
     }
 
     /// Returns true if any runner of a suite that a template loads can execute the test.
-    fn is_of_suite(&self, start: &Start) -> bool {
+    pub(super) fn is_of_suite(&self, start: &Start) -> bool {
         let run = start.task.unwrap_or_default().run;
         let runner = self.contexts.get(&run).and_then(Option::as_ref).and_then(|at| at.told().runner.as_ref());
         is_shared(start) && Needs::of(start) == ORDINARY && runner.is_some_and(|runner| runner.programs.is_empty())
@@ -90,8 +90,12 @@ impl Keeper {
             return true;
         }
         let takes = runner.takes as usize;
-        let yields = self.yields(slot, now) || self.makes_way_for_check(run);
-        let must_wait = over.is_some() || self.runners.suites.is_paused(run);
+        let (yields, must_wait) = (self.yields(slot, now), over.is_some() || self.runners.suites.is_paused(run));
+        if !yields && !must_wait && self.catch_up(slot, now) {
+            return true;
+        }
+        let Some(runner) = &self.slots[slot].runner else { return true };
+        let yields = yields || self.makes_way_for_check(run);
         let mut next = if yields || must_wait { Vec::new() } else { self.next_of_suite(slot, now) };
         next.truncate(takes);
         if next.is_empty() {
@@ -144,7 +148,7 @@ impl Keeper {
     }
 
     /// Returns the position of the first waiting test after the runner's last one.
-    fn following(&self, runner: &Runner) -> Option<u64> {
+    pub(super) fn following(&self, runner: &Runner) -> Option<u64> {
         let waiting = &self.runners.suites.known.get(&runner.run)?.waiting;
         waiting.range(runner.at? + 1..).next().map(|(place, _)| *place)
     }
@@ -310,5 +314,5 @@ fn stand(runner: &Runner, pace: Pace, now: Now) -> Stand {
     };
     let busy_us = fed_us + runner.current.iter().map(left_us).sum::<u64>();
     let opening_us = if runner.opening.group == runner.group { runner.opening.us } else { 0 };
-    Stand { at: runner.at, group: runner.group, opening_us, busy_us }
+    Stand { at: runner.at, group: runner.group, opening_us, busy_us, goal: runner.catch_up.goal }
 }

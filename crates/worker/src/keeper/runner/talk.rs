@@ -2,12 +2,13 @@
 
 use std::io;
 
-use muster_frameworks::runner_protocol::{Hello, Outcome, RunnerMessage, TestResult};
+use muster_frameworks::runner_protocol::{Hello, Ordered, Outcome, RunnerMessage, TestResult};
 use muster_proto::v1::{KeeperStarted, Start, StopCause, keeper_event};
 
 use super::super::attempt::{Attempt, not_started};
 use super::super::complain;
 use super::super::state::{Keeper, Now};
+use super::order::Check;
 use super::pick::program_of;
 use super::process::{Current, Opening, Origin, Runner, Stage};
 use crate::limits::{RUNNER_RECONNECT_MS_MAX, SESSION_OVER_MS};
@@ -71,7 +72,7 @@ impl Keeper {
     fn runner_said(&mut self, slot: usize, now: Now, said: Option<RunnerMessage>) -> io::Result<()> {
         match said {
             Some(RunnerMessage::Hello(hello)) => return self.runner_came(slot, now, &hello),
-            Some(RunnerMessage::Want { items }) => self.runner_wants(slot, now, items),
+            Some(RunnerMessage::Want { items, ordered }) => self.runner_wants(slot, now, items, ordered),
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
             Some(RunnerMessage::Companion {}) => self.companion_moved(slot, now),
             Some(RunnerMessage::Recalled { token }) => return self.runner_gave_back(slot, token),
@@ -124,17 +125,20 @@ impl Keeper {
         if runner.reserved.is_none() {
             runner.reserved = runner.fed.pop_front();
         }
-        let rest = runner.fed.drain(..).collect();
+        let rest: Vec<Start> = runner.fed.drain(..).collect();
+        runner.catch_up.tokens.retain(|token| rest.iter().all(|start| start.token != *token));
         self.wait_again(rest)
     }
 
-    fn runner_wants(&mut self, slot: usize, now: Now, items: u32) {
+    fn runner_wants(&mut self, slot: usize, now: Now, items: u32, ordered: Ordered) {
         let slot = &mut self.slots[slot];
         let Some(runner) = &mut slot.runner else { return };
         if runner.stopping {
             return;
         }
         (runner.wants, runner.takes) = (true, items);
+        // Otherwise more tests were on their way, and it asks again after them.
+        runner.catch_up.said = runner.fed.is_empty().then_some(ordered);
         if runner.is_idle() && runner.told_drained {
             // It has torn down what its group shares.
             runner.opening.group = 0;
@@ -180,6 +184,7 @@ impl Keeper {
         if start.group != runner.opening.group {
             runner.opening = Opening { group: start.group, token, us: self.runners.suites.opening_us(&start) };
         }
+        runner.catch_up.note_start(&start);
         let started = KeeperStarted { token, pid: process.pid.unsigned_abs(), slot: slot_number as u32 };
         runner.current.push(Current { start, started_us, started_wall_ms, until_ms, revoked, told: None });
         limit(runner, process, now);
@@ -215,12 +220,15 @@ impl Keeper {
             template.deaths = 0;
         }
         let test = (current.start.task.unwrap_or_default().run, result.token);
-        if result.doubtful && !current.revoked && self.runners.doubtful.insert(test, result.shares_check).is_none() {
+        let has_caught_up = slot.runner.as_mut().is_some_and(|runner| runner.catch_up.tokens.remove(&result.token));
+        let needs_process =
+            result.collided || has_caught_up || current.start.confirms || !self.is_of_suite(&current.start);
+        let check = Check { shared: result.shares_check, needs_process };
+        if result.doubtful && !current.revoked && self.runners.doubtful.insert(test, check).is_none() {
             self.runners.stop_early.extend(result.may_stop.then_some(test.0));
-            self.queue.push_back(Start { isolate: true, ..current.start });
-            return;
+            return self.wait_for_check(current.start, check);
         }
-        let was_checked = self.runners.doubtful.remove(&test).is_some();
+        let was_checked = self.runners.doubtful.remove(&test).is_some() || has_caught_up;
         if was_checked && !current.start.confirms && result.outcome != Outcome::Skipped {
             self.runners.checked.note(&current.start, result.outcome != Outcome::Passed);
         }
