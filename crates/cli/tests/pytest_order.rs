@@ -65,14 +65,22 @@ fn second_quick_run_uses_one_process() {
     let text = "\
 def test_a(request):
     with open('ran', 'a') as file: file.write(f'{hasattr(request.config, \"workerinput\")}\\n')
+def test_again(): pass
 ";
     let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
     for _ in 0..2 {
-        suite.muster(&["--slots", "2"]).exits(0).says("1 selected = 1 passed");
+        suite.muster(&["--slots", "2"]).exits(0).says("2 selected = 2 passed");
     }
     // Earlier runs of one command say nothing about another command.
     suite.muster(&["--slots", "2", "-k", "a"]).exits(0);
     assert_eq!(suite.sandbox.lines("ran"), ["True", "False", "True"]);
+}
+
+#[test]
+fn single_test_runs_in_pytests_own_session() {
+    let text = "def test_a(request): assert not hasattr(request.config, 'workerinput')\ndef test_b(): pass\n";
+    let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
+    suite.muster(&["--slots", "2", "test_a.py::test_a"]).exits(0).says("1 selected = 1 passed");
 }
 
 #[test]

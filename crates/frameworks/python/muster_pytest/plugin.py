@@ -191,8 +191,9 @@ class Plugin:
             return None if failed else self.join(session)
         if not failed and role != "runner":
             self.listing.one_process = looped or together.reason(session)
-            # One slot is exactly pytest.
-            self.whole = role == "template" and bool(self.context.alone or self.listing.one_process)
+            # One slot is exactly pytest, and a single test needs no more.
+            is_single = self.context.only_worker and len(self.listing.tests) == 1
+            self.whole = role == "template" and bool(self.context.alone or is_single or self.listing.one_process)
         why = "" if failed or self.whole or role == "runner" else forking.reason_against(self.watch)
         # A suite that stays in one process only because it is quick ends as it did in forked runners.
         exact = bool(why or self.context.one_slot or self.listing.one_process)
