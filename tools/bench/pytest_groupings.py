@@ -10,7 +10,6 @@ Needs Python with venv, and PyPI (the first time).
 """
 
 import shutil
-import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -18,7 +17,7 @@ from pathlib import Path
 import common
 import measured
 import results
-import suites
+from made import Files, Place
 
 SLOWER_MAX, NOISE_S = 1.1, 0.1
 ROUNDS_MAX = 6
@@ -32,7 +31,6 @@ AGAIN = {"1 slot, again": 1, "2 slots, again": 2}
 # What each fixture does before its tests and after them: some milliseconds of work.
 WORK = "import pytest\nimport unittest\n\n\ndef work():\n    return sum(range(200_000))\n\n\n"
 FIXTURE = "@pytest.fixture(scope={scope!r}{more})\ndef shared({args}):\n    yield work()\n    work()\n\n\n"
-Files = dict[str, str]
 
 
 def functions(count: int, argument: str = "") -> str:
@@ -102,26 +100,14 @@ SUITES: dict[str, Callable[[int], Files]] = {
 }
 
 
-class Bench:
+class Bench(Place):
     """Measures one grouping after the other."""
 
     def __init__(self, work: Path, muster: str, tests: int) -> None:
-        self.work, self.muster, self.tests = work, muster, tests
+        super().__init__(work, muster)
+        self.tests = tests
         # How many tests plain pytest has run last.
         self.expected = 0
-        self.python = work / "venv/bin/python"
-        self.env = common.without("PYTEST_", "PYTHON") | {"XDG_STATE_HOME": str(work / "state")}
-        if not self.python.exists():
-            suites.sh([sys.executable, "-m", "venv", str(work / "venv")], work)
-        suites.sh([str(self.python), "-m", "pip", "-q", "--disable-pip-version-check", "install", suites.PYTEST], work)
-
-    def make(self, name: str) -> Path:
-        at = self.work / name
-        shutil.rmtree(at, ignore_errors=True)
-        for path, text in ({"pytest.ini": "[pytest]\n"} | SUITES[name](self.tests)).items():
-            (at / path).parent.mkdir(parents=True, exist_ok=True)
-            (at / path).write_text(text)
-        return at
 
     def run(self, at: Path, slots: int | None) -> float:
         """Wall time of a run in seconds, with plain pytest if there are no slots."""
@@ -148,7 +134,7 @@ class Bench:
 
     def measure(self, name: str, rounds: int) -> bool:
         """Prints a row. Returns whether two slots are as fast as one."""
-        at = self.make(name)
+        at = self.make(name, SUITES[name](self.tests))
         best: dict[str, float] = {}
         saving_s = SLEEP_S / 2 if name.startswith("slow") else 0
         for done in range(max(rounds, ROUNDS_MAX)):
@@ -171,10 +157,7 @@ def main() -> None:
     options.add_argument("--rounds", type=int, default=2)
     options.add_argument("--tests", type=int, default=600, help="in each suite, about")
     args = common.parse(options, SUITES)
-    try:
-        bench = Bench(args.work, args.muster, args.tests)
-    except (OSError, subprocess.SubprocessError) as error:
-        sys.exit(f"cannot install pytest: {error}")
+    bench = Bench(args.work, args.muster, args.tests)
     print(f"| shared by | tests | {PLAIN} | {' | '.join((*FIRST, *AGAIN))} | two slots |\n|{'---|' * 8}")
     kept = [bench.measure(name, args.rounds) for name in args.suites]
     print(f"\ntwo slots slower than one (by more than {SLOWER_MAX} times and {NOISE_S} s) in {kept.count(False)} of {len(kept)} suites")
