@@ -16,14 +16,14 @@ pub(super) struct Check {
     pub(super) needs_process: bool,
 }
 
-/// What is known about the order of a runner's tests.
+/// Tracks if a runner has run its tests in the listed order.
 #[derive(Default)]
 pub(super) struct CatchUp {
     /// Index and file of the last test that the runner has begun.
     last: Option<(u32, String)>,
     /// The order as far as the keeper has seen it.
     seen: Ordered,
-    /// What the runner has said since it began the last test that it got.
+    /// The order from the runner's last `want`; `None` if it has got more tests since then.
     pub(super) said: Option<Ordered>,
     /// Index of the last test that it will probably check; 0 if there is none.
     pub(super) goal: u32,
@@ -64,8 +64,8 @@ impl CatchUp {
     }
 }
 
-/// Returns how many of these tests a runner checks that is in `file`. Later files begin as well in a new process, unless
-/// their check repeats all earlier tests.
+/// Returns the number of these tests that a runner in `file` checks. Tests of later files are left to a new process,
+/// unless their check is shared.
 pub(super) fn reachable(ahead: &[(&Start, Check)], ordered: Ordered, file: &str) -> usize {
     let is_in_file = |(start, _): &(&Start, Check)| file_of(start) == file;
     match ordered {
