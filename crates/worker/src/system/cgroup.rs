@@ -30,6 +30,11 @@ fn file_of(spool: &Path) -> PathBuf {
     spool.with_extension("cgroup")
 }
 
+/// The kernel answers `ENODEV` if the group is removed during the call, or after its file was opened.
+fn is_gone(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(libc::ENODEV)
+}
+
 /// Creates a group below this process's own group and moves this process into it.
 pub(crate) fn enter(spool: &Path, cookie: u64) -> Result<(), NoGroup> {
     let mountinfo = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
@@ -128,13 +133,16 @@ pub(crate) fn kill(spool: &Path, cookie: u64, keeper: Option<u32>, wait: Duratio
     let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", group.display()));
     let members = members(&group, keeper).map_err(named)?;
     if members > 0 {
-        fs::write(group.join("cgroup.kill"), "1").map_err(named)?;
+        match fs::write(group.join("cgroup.kill"), "1") {
+            Err(error) if is_gone(&error) => {}
+            written => written.map_err(named)?,
+        }
     }
     let deadline = Instant::now() + wait;
     loop {
         match fs::remove_dir(&group) {
             Ok(()) => break,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => break,
+            Err(error) if is_gone(&error) => break,
             Err(error) if error.raw_os_error() == Some(libc::EBUSY) && Instant::now() < deadline => {
                 std::thread::sleep(Duration::from_millis(CGROUP_LOOK_MS));
             }
@@ -148,7 +156,7 @@ pub(crate) fn kill(spool: &Path, cookie: u64, keeper: Option<u32>, wait: Duratio
 /// Returns the number of running processes in the group itself, without the keeper.
 fn members(group: &Path, keeper: Option<u32>) -> io::Result<u32> {
     let text = match fs::read_to_string(group.join("cgroup.procs")) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+        Err(error) if is_gone(&error) => return Ok(0),
         text => text?,
     };
     let keeper = keeper.and_then(|pid| i32::try_from(pid).ok());
@@ -191,5 +199,40 @@ mod tests {
         fs::write(file_of(&spool), victim.as_os_str().as_bytes()).expect("written");
         kill(&spool, 7, None, Duration::ZERO).expect_err("not ours");
         assert!(victim.exists());
+    }
+
+    /// Every keeper on the machine removes empty groups when it starts, at any moment.
+    #[test]
+    fn group_may_vanish_while_it_is_killed() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let spool = dir.path().join("1.spool");
+        let own = cgroup_of(std::process::id()).expect("this process");
+        let Some(parent) = own.and_then(|own| tempfile::tempdir_in(own).ok()) else {
+            eprintln!("SKIPPED: this system lets muster make no control group (version 2)");
+            return;
+        };
+        let group = parent.path().join(format!("{NAME}{:016x}", 7));
+        let turn = std::sync::Barrier::new(2);
+        let rounds = 2_000;
+        let errors: Vec<io::Error> = std::thread::scope(|scope| {
+            scope.spawn(|| {
+                for _ in 0..rounds {
+                    turn.wait();
+                    sweep(parent.path());
+                    turn.wait();
+                }
+            });
+            let round = |_| {
+                let made =
+                    fs::create_dir(&group).and_then(|()| fs::write(file_of(&spool), group.as_os_str().as_bytes()));
+                turn.wait();
+                let killed = kill(&spool, 7, None, Duration::ZERO);
+                turn.wait();
+                made.and(killed).err()
+            };
+            (0..rounds).filter_map(round).collect()
+        });
+        fs::remove_dir(parent.keep()).expect("no group is left");
+        assert!(errors.is_empty(), "{} errors, such as {:?}", errors.len(), errors.first());
     }
 }
