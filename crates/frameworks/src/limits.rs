@@ -27,7 +27,7 @@ pub const INTERPRETER_OUTPUT_BYTES_MAX: u64 = 64 << 10;
 
 /// Silence after which muster stops reading the output of processes that a queried program has left running.
 pub(crate) const ANSWER_SILENCE_MAX: Duration = Duration::from_millis(500);
-/// Interval of the checks whether such a program has exited, while its outputs stay open.
+/// Interval of the checks on such a program, while it prints nothing.
 pub(crate) const ANSWER_LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Longest wait for a program to list its tests.
 pub const LIST_ANSWER_MAX: Duration = Duration::from_secs(120);

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use crate::limits::{ANSWER_LOOK_EVERY, ANSWER_SILENCE_MAX};
 
@@ -39,10 +40,12 @@ fn listen(child: &mut Child, time_max: Duration, bytes_max: u64) -> io::Result<A
     let deadline = Instant::now() + time_max;
     let mut stdout = OutputPipe::new(child.stdout.take().map(OwnedFd::from))?;
     let mut stderr = OutputPipe::new(child.stderr.take().map(OwnedFd::from))?;
+    // The outputs close a moment before the exit. Without this handle, which sandboxes may forbid, the exit is seen later.
+    let exit = pidfd_open(Pid::from_child(child), PidfdFlags::empty()).ok();
     let mut ended: Option<ExitStatus> = None;
     let mut quiet_since = Instant::now();
     loop {
-        wait_for(&[&stdout, &stderr])?;
+        wait_for(&[&stdout, &stderr], exit.as_ref().filter(|_| ended.is_none()))?;
         if stdout.read(bytes_max)? | stderr.read(bytes_max)? {
             quiet_since = Instant::now();
         }
@@ -61,10 +64,11 @@ fn listen(child: &mut Child, time_max: Duration, bytes_max: u64) -> io::Result<A
     }
 }
 
-/// Waits until output arrives, or until it is time to check whether the program has exited.
-fn wait_for(outputs: &[&OutputPipe]) -> io::Result<()> {
+/// Waits until output arrives, the program exits, or it is time to check on it.
+fn wait_for(outputs: &[&OutputPipe], exit: Option<&OwnedFd>) -> io::Result<()> {
     let open = outputs.iter().filter_map(|output| output.from.as_ref());
     let mut fds: Vec<_> = open.map(|from| PollFd::new(from, PollFlags::IN)).collect();
+    fds.extend(exit.map(|exit| PollFd::new(exit, PollFlags::IN)));
     let timeout = Timespec { tv_sec: 0, tv_nsec: ANSWER_LOOK_EVERY.subsec_nanos().into() };
     match poll(&mut fds, Some(&timeout)) {
         Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
