@@ -12,6 +12,8 @@ pub const FORGIVEN: i32 = 86;
 
 /// Variable of a runner that makes each worker leave a bundle.
 pub const BUNDLE_VARIABLE: &str = "MUSTER_BUNDLE";
+/// Variable of a runner whose end can fail the run, as a limit of coverage does.
+pub const CAN_FAIL_VARIABLE: &str = "MUSTER_END_CAN_FAIL";
 /// Name of the file with a worker's reports and coverage, in the directory of a run's runners.
 pub const BUNDLE_FILE: &str = "bundle";
 /// A worker stores the bundle as the output of this attempt. Attempt 0 is the session's end.

@@ -2,7 +2,7 @@
 //! run there whose tests all passed.
 
 use muster_proto::layout::SESSION_END_INDEX;
-use muster_proto::session_end::{BUNDLE_VARIABLE, FORGIVEN, SessionEnd};
+use muster_proto::session_end::{BUNDLE_VARIABLE, CAN_FAIL_VARIABLE, FORGIVEN, SessionEnd};
 use muster_proto::v1::{CancelReason, JoinedEnd, OutputRequest, RunSummary, Verdict};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -32,8 +32,17 @@ pub fn matter_for(run: &RunSummary) -> bool {
 
 /// Returns true if the workers keep their reports for a join. Only those who may see the run's environment can tell.
 pub fn can_be_joined(run: &RunSummary) -> bool {
+    has_variable(run, BUNDLE_VARIABLE)
+}
+
+/// Returns true if the run has a limit of coverage, or the like. As above, not everyone can tell.
+pub fn can_fail(run: &RunSummary) -> bool {
+    has_variable(run, CAN_FAIL_VARIABLE)
+}
+
+fn has_variable(run: &RunSummary, name: &str) -> bool {
     let runner = run.options.as_ref().and_then(|options| options.runner.as_ref());
-    runner.is_some_and(|runner| runner.env.iter().any(|variable| variable.key == BUNDLE_VARIABLE))
+    runner.is_some_and(|runner| runner.env.iter().any(|variable| variable.key == name))
 }
 
 /// Makes failed ends unknown if they were not joined, because each of several workers checks a limit against its own tests.

@@ -1,5 +1,7 @@
 //! `muster attach RUN`: follows a run, and hosts it if no other process does. Shows a run that has ended.
 
+use std::time::SystemTime;
+
 use crate::cmd::ended::show_ended;
 use muster_proto::v1::{RunSummary, Verdict};
 
@@ -24,7 +26,9 @@ pub(crate) async fn attach(context: &Context, args: &AttachArgs) -> CommandResul
     let slots = asked.map_or(args.hosting.slots, |asked| asked.slots(args.hosting.slots));
     let mut follow = Follow::begin(context, &Hosting { slots }, &args.reports, &run_id, false)?;
     follow.ends = SessionEnds::of(&run);
+    let began_ms = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(0));
     follow.session.client().await?;
+    follow.ends.hosted_since_ms = follow.session.hosts_now().then_some(began_ms);
     follow.headline(&headline(&run)).await;
     if !run.sealed {
         let cancel = format!("muster cancel {run_id}");

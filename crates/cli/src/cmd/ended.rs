@@ -50,7 +50,11 @@ pub(crate) async fn show_ended(
         request.from_index = page.next_index;
     }
     if SessionEnds::count_for(run) {
-        for trouble in ends.show(&mut reader, &mut reporting.reports, run).await {
+        let mut troubles = ends.show(&mut reader, &mut reporting.reports, run).await;
+        if context.place.cluster.is_none() {
+            ends.explain(&mut troubles, &mut reporting.reports);
+        }
+        for trouble in troubles {
             reporting.spoil(trouble.code, trouble.line);
         }
     }

@@ -171,17 +171,7 @@ impl<'a> Follow<'a> {
                 {
                     self.reporting.spoil(failure.code, failure.message);
                 }
-                if let Some(loaded) = self.loaded.take() {
-                    self.ends = SessionEnds::default();
-                    let reports = &mut self.reporting.reports;
-                    reports.tell(Event::Progress(&Progress { ledger: run.ledger, ..Default::default() }));
-                    reports.tell(Event::Tick);
-                    let wait = async |reports: &mut _| loaded.finish(&self.session, &self.interrupts, reports).await.0;
-                    if let Some(trouble) = self.reporting.fill_junit_during(self.context, &run, wait).await {
-                        self.reporting.spoil(trouble.code, trouble.line);
-                    }
-                }
-                Box::pin(self.finish_on_workers(&run)).await;
+                Box::pin(self.finish_pytest(&run)).await;
                 let run = Box::new(self.reporting.judged(&run));
                 let code = self.reporting.finish(self.context, &run).await;
                 crate::traces::export(&self.context.place, &self.run_id, run.verdict()).await;
@@ -192,15 +182,25 @@ impl<'a> Follow<'a> {
         }
     }
 
-    /// Waits for the end of pytest on the workers. Without a named cluster another process may host the run, so this
-    /// waits only if that end can fail the run.
-    async fn finish_on_workers(&mut self, run: &RunSummary) {
-        let matters = self.context.place.cluster.is_some() || self.ends.must_be_known;
-        if !matters || !SessionEnds::count_for(run) {
+    /// Waits for the end of pytest. If another process hosts a run without a named cluster, this waits only if that end
+    /// can fail the run.
+    async fn finish_pytest(&mut self, run: &RunSummary) {
+        let (is_local, reports) = (self.context.place.cluster.is_none(), &mut self.reporting.reports);
+        let matters = !is_local || self.ends.must_be_known || self.ends.hosted_since_ms.is_some();
+        let mut troubles = if let Some(loaded) = self.loaded.take() {
+            reports.tell(Event::Progress(&Progress { ledger: run.ledger, ..Default::default() }));
+            reports.tell(Event::Tick);
+            let wait = async |reports: &mut _| loaded.finish(&self.session, &self.interrupts, reports).await.0;
+            Vec::from_iter(self.reporting.fill_junit_during(self.context, run, wait).await)
+        } else if matters && SessionEnds::count_for(run) {
+            self.ends.finish(&self.session, &self.interrupts, reports, &self.run_id).await
+        } else {
             return;
+        };
+        if is_local && SessionEnds::count_for(run) {
+            self.ends.explain(&mut troubles, &mut self.reporting.reports);
         }
-        let (ends, reports) = (std::mem::take(&mut self.ends), &mut self.reporting.reports);
-        for trouble in ends.finish(&self.session, &self.interrupts, reports, &self.run_id).await {
+        for trouble in troubles {
             self.reporting.spoil(trouble.code, trouble.line);
         }
     }

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import journal, reordered
-from muster_pytest.durations import Durations
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
 from muster_pytest.sequence import Sequence
@@ -23,9 +24,21 @@ Result = dict[str, Any]
 class Checks:
     def __init__(self, config: pytest.Config, context: Context, tests: dict[str, pytest.Item], kept: journal.Journal) -> None:
         self.config, self.context, self.tests, self.journal = config, context, tests, kept
-        self.sequence = Sequence(tests, Durations(context.directory) if context.only_worker and context.directory else None)
+        self.sequence = Sequence(tests, context.only_worker)
         self.confirmed = reordered.remembered(config, reordered.CONFIRMED)
         self.overwrites = Overwrites(context.directory)
+        self.has_begun = False
+
+    def begin(self, entry: Entry) -> None:
+        """Call before the first test. The directory of its output belongs to the run."""
+        self.has_begun = True
+        if not entry.get("output"):
+            return
+        # If nothing can be written there, the results say that their output is lost.
+        with contextlib.suppress(OSError):
+            descriptor = self.sequence.durations.share(os.path.dirname(entry["output"]))
+            plugin: Any = self.config.pluginmanager.get_plugin("muster")
+            plugin.watch.opened.note_own(descriptor)
 
     def judge(self, entry: Entry, item: pytest.Item, result: Result, collided: bool, seconds: float) -> None:
         """Marks a failure whose test is to run once more, behind those that are listed before it."""
@@ -52,8 +65,26 @@ class Checks:
 
     def missing_before(self, entry: Entry) -> list[tuple[str, pytest.Item]]:
         """What is listed before the test and did not run here, but for what has ended its process. How that ends is known already."""
-        directory = self.context.directory
-        over = set(journal.died(directory)) if directory else set()
         missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()))
-        before = [(each, self.tests[each]) for each in missing if each not in over]
-        return [(each, test) for each, test in before if not isinstance(test, Stand)]
+        return [(each, self.tests[each]) for each in missing if not isinstance(self.tests[each], Stand)]
+
+
+class WholeChecks(Checks):
+    """For a process that runs all tests itself. If it replaces one that died, it lacks what the earlier tests have left.
+
+    Its first failure then ends it. The next process repeats those tests, and checks nothing more.
+    """
+
+    def begin(self, entry: Entry) -> None:
+        super().begin(entry)
+        is_resumed = not self.context.only_worker or any(self.sequence.durations.seconds)
+        self.may_doubt = is_resumed and not entry.get("in_order")
+
+    def judge(self, entry: Entry, item: pytest.Item, result: Result, collided: bool, seconds: float) -> None:
+        if result["outcome"] == "failed" and self.may_doubt and not entry.get("in_order"):
+            lacking = (each for each in self.sequence.repeated(0, entry["item"]) if each not in self.sequence.ran)
+            if not all(isinstance(self.tests[each], Stand) for each in lacking):
+                result["doubtful"] = True
+
+    def note_pass(self, entry: Entry, item: pytest.Item) -> None:
+        """The order was not the cause."""

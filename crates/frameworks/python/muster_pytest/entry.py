@@ -55,7 +55,7 @@ def run(arguments):
         processes.tell(left)
         plugin.watch.opened.note_own(plugin.runner.words.descriptor)
     if plugin.template is not None:
-        code = plugin.template.exit_code(code)
+        code = 0 if getattr(plugin.runner, "is_replaced", False) else plugin.template.exit_code(code)
         if context.bundles and plugin.template.found is not None:
             bundle.write(plugin.template.session.config, context.directory, plugin.template.found)
     elif not plugin.listener.done:

@@ -95,7 +95,6 @@ class Runner:
         # A teardown between two tests failed: the next one says so.
         self.owed = None
         self.leftover_failed = False
-        # None: everything runs in the order of the listing.
         self.checks = self.new_checks()
         self.idle = Idle(session.config)
         self.setups = Setups(self.idle)
@@ -104,7 +103,7 @@ class Runner:
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
 
-    def new_checks(self) -> "Checks | None":
+    def new_checks(self) -> Checks:
         return Checks(self.config, self.context, self.tests, self.journal)
 
     def guard(self, words):
@@ -134,8 +133,7 @@ class Runner:
         while not self.knows_more() and self.hear(0):
             pass
         if not (self.wanting or self.knows_more()):
-            ordered = self.checks.sequence.ordered() if self.checks is not None else "no"
-            self.connection.send({"type": "want", "items": limits.AHEAD_MAX, "ordered": ordered})
+            self.connection.send({"type": "want", "items": limits.AHEAD_MAX, "ordered": self.checks.sequence.ordered()})
             self.wanting = True
 
     def knows_more(self):
@@ -168,8 +166,7 @@ class Runner:
 
     def drain(self) -> None:
         self.drained = True
-        if self.checks is not None:
-            self.checks.sequence.has_torn_down = True
+        self.checks.sequence.has_torn_down = True
 
     def hear_all(self) -> None:
         while self.hear(0):
@@ -214,6 +211,8 @@ class Runner:
 
     def run_test(self, entry):
         test = self.tests.get(entry["item"])
+        if test is not None and not self.checks.has_begun:
+            self.checks.begin(entry)
         if entry.get("in_order") and test is not None:
             self.run_before(entry, test)
             self.used = usage()
@@ -284,8 +283,7 @@ class Runner:
 
     def execute(self, entry, item):
         note, has_exited = "", False
-        if self.checks is not None:
-            self.checks.sequence.add(entry["item"])
+        self.checks.sequence.add(entry["item"])
         self.tear_down_before(item)
         began = _monotonic()
         try:
@@ -305,10 +303,9 @@ class Runner:
         if not note and elsewhere.judge(entry, self.reports, result):
             self.leave()
             return result, ""
-        if self.checks is not None:
-            self.checks.sequence.took(entry["item"], _monotonic() - began)
-            if not has_exited:
-                self.checks.judge(entry, item, result, collided, _monotonic() - began)
+        self.checks.sequence.took(entry["item"], _monotonic() - began)
+        if not has_exited:
+            self.checks.judge(entry, item, result, collided, _monotonic() - began)
         doubtful = "doubtful" in result
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")
@@ -325,7 +322,7 @@ class Runner:
         text = self.renderer.render(self.reports, note, entry.get("color"))
         if not doubtful:
             self.journal.keep(item, self.reports)
-        if self.checks is not None and result["outcome"] == "passed":
+        if result["outcome"] == "passed":
             self.checks.note_pass(entry, item)
         return result, text
 
@@ -333,12 +330,9 @@ class Runner:
         self.leaving = True
         self.given.clear()
 
-    def missing_before(self, entry):
-        return self.checks.missing_before(entry) if self.checks is not None else []
-
     def run_before(self, entry, item):
         """Runs that. Where it takes too long, the test runs without the rest of it."""
-        before = self.missing_before(entry)
+        before = self.checks.missing_before(entry)
         until = _monotonic() + limits.BEFORE_S
         # Until its result is sent, the time limit of the last test runs on.
         self.connection.flush()
@@ -352,11 +346,12 @@ class Runner:
         for (each, test), following in zip(before, [*(test for _, test in before[1:]), item]):
             if _monotonic() > until:
                 break
-            self.checks.sequence.add(each)
+            seconds = self.checks.sequence.add(each)
             try:
                 self.config.hook.pytest_runtest_protocol(item=test, nextitem=following)
             except self.endings as ending:
                 self.cut_short(test, ending)
+            self.checks.sequence.restore(each, seconds)
         self.config.option.tbstyle, self.owed = style, owed
         self.watchdog.stop()
         self.reports = []
@@ -406,7 +401,7 @@ class Runner:
         """The test that runs next for what was given."""
         test = self.tests.get(entry["item"])
         if entry.get("in_order") and test is not None:
-            before = self.missing_before(entry)
+            before = self.checks.missing_before(entry)
             return before[0][1] if before else test
         return test
 

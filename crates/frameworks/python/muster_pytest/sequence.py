@@ -12,13 +12,12 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from muster_pytest import limits
+from muster_pytest.durations import Durations
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     import pytest
-
-    from muster_pytest.durations import Durations
 
 
 def file_of(name: str) -> str:
@@ -26,12 +25,13 @@ def file_of(name: str) -> str:
 
 
 class Sequence:
-    """What one process has run. `tests` are the listed tests by name. Without `durations`, only the order in a file counts."""
+    """What one process has run. `tests` are the listed tests by name. With other workers, only the order in a file counts."""
 
-    def __init__(self, tests: dict[str, pytest.Item], durations: Durations | None) -> None:
+    def __init__(self, tests: dict[str, pytest.Item], only_worker: bool) -> None:
         self.names = list(tests)
         self.positions = {name: position for position, name in enumerate(tests)}
-        self.durations = durations
+        self.only_worker = only_worker
+        self.durations = Durations(len(tests))
         self.highest = self.last = -1
         # Fixtures that pytest would have kept may be gone.
         self.has_torn_down = False
@@ -48,13 +48,15 @@ class Sequence:
             files.setdefault(file_of(name), []).append(position)
         return files
 
-    def add(self, name: str) -> None:
+    def add(self, name: str) -> float:
+        """The test begins. Returns how long it took before, or 0."""
         self.last = self.positions[name]
         if name not in self.ran:
             self.ran.add(name)
             file = file_of(name)
             self.ran_by_file[file] = self.ran_by_file.get(file, 0) + 1
             self.highest = max(self.highest, self.last)
+        return self.durations.begin(self.last)
 
     def ordered(self) -> str:
         """Whether all earlier tests of the `suite`, or of the `file`, have run here before the last one."""
@@ -69,23 +71,30 @@ class Sequence:
         return self.ran_by_file[file] > bisect_left(self.files[file], position)
 
     def took(self, name: str, seconds: float) -> None:
-        if self.durations is not None:
-            self.durations.note(self.positions[name], seconds)
+        self.durations.note(self.positions[name], seconds)
+
+    def restore(self, name: str, seconds: float) -> None:
+        """A repeated test has ended. It does not become a part of the run by that."""
+        self.durations.seconds[self.positions[name]] = seconds
 
     def can_repeat_all(self, name: str, estimate: bool = False) -> bool:
-        return self.durations is not None and self.durations.is_quick_before(self.positions[name], estimate)
+        return self.only_worker and self.durations.is_quick_before(self.positions[name], estimate)
 
     def missing_before(self, name: str, other_files: Iterable[str] = ()) -> list[str]:
         """The tests to run between the last one and this one."""
-        begin, end = self.highest + 1, self.positions[name]
+        return self.repeated(self.highest + 1, name, other_files)
+
+    def repeated(self, begin: int, name: str, other_files: Iterable[str] = ()) -> list[str]:
+        """The tests from this position on that a check repeats before the named one."""
+        end = self.positions[name]
         missing: set[int] = set()
         for file in (file_of(name), *other_files):
             positions = self.files.get(file, [])
             missing.update(positions[bisect_left(positions, begin) : bisect_left(positions, end)])
-        if self.durations is not None and self.can_repeat_all(name):
-            # The others are not part of this run, or have ended their process.
-            missing.update(position for position in range(begin, end) if self.durations.seconds[position])
-        return [self.names[position] for position in sorted(missing)]
+        if self.can_repeat_all(name):
+            # The others are not part of this run.
+            missing.update(filter(self.durations.has_ended, range(begin, end)))
+        return [self.names[position] for position in sorted(missing) if not self.durations.may_crash(position)]
 
     def doubt(self, name: str, is_known: bool, collided: bool) -> dict[str, bool]:
         """Fields for the result of the last test, if its failure may come of the order or of a collision with another runner.

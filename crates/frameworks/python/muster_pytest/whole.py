@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from muster_pytest import capture, child, outcome
+from muster_pytest.checks import Checks, WholeChecks
 from muster_pytest.runner import Runner
 
 if TYPE_CHECKING:
@@ -39,6 +40,9 @@ class NoJournal:
 class WholeSession(Runner):
     """Executes tests in pytest's own session."""
 
+    # A new process checks a failure and runs the other tests. Only its end counts.
+    is_replaced = False
+
     def __init__(
         self, session: pytest.Session, context: Context, tests: dict[str, pytest.Item], connection: Connection
     ) -> None:
@@ -49,8 +53,15 @@ class WholeSession(Runner):
         capture.write_through()
         self.guard(child.show_stacks(session.config))
 
-    def new_checks(self) -> None:
-        return None
+    def new_checks(self) -> Checks:
+        return WholeChecks(self.config, self.context, self.tests, self.journal)
+
+    def execute(self, entry: dict[str, object], item: pytest.Item) -> tuple[dict[str, object], str]:
+        result, text = super().execute(entry, item)
+        if "doubtful" in result:
+            self.is_replaced = True
+            self.leave()
+        return result, text
 
     def serve(self) -> None:
         super().serve()
@@ -69,6 +80,9 @@ class FinishedSession(WholeSession):
     """Tells the results of tests that another loop has run."""
 
     finished: Reports
+
+    def run_before(self, entry: dict[str, object], item: pytest.Item) -> None:
+        """All tests have run."""
 
     def execute(self, entry: dict[str, object], item: pytest.Item) -> tuple[dict[str, object], str]:
         reports = self.finished.get(item.nodeid)

@@ -23,6 +23,7 @@ pub use group::GroupBy;
 pub use load_error::load_error;
 pub use plugin::{PLUGIN, install};
 pub use spec::{
-    PLUGIN_ARGUMENT, Suite, expect_bundles, expect_shape, expect_test_time, run_in_one_process, runner_spec,
+    PLUGIN_ARGUMENT, Suite, expect_bundles, expect_shape, expect_test_time, expect_verdict_at_end, run_in_one_process,
+    runner_spec,
 };
 pub use tasks::tasks;

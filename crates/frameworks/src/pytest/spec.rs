@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use muster_proto::Bytes;
-use muster_proto::session_end::BUNDLE_VARIABLE;
+use muster_proto::session_end::{BUNDLE_VARIABLE, CAN_FAIL_VARIABLE};
 use muster_proto::v1::{EnvVar, RunnerSpec};
 
 use super::plugin::PLUGIN;
@@ -91,6 +91,12 @@ pub fn expect_shape(spec: &mut RunnerSpec, shape: &str) {
 pub fn expect_bundles(spec: &mut RunnerSpec, wanted: bool) {
     spec.env.retain(|variable| variable.key != BUNDLE_VARIABLE);
     spec.env.extend(wanted.then(|| EnvVar { key: BUNDLE_VARIABLE.into(), value: "1".into() }));
+}
+
+/// Notes whether the end of pytest can fail the run, for later commands that do not load the suite.
+pub fn expect_verdict_at_end(spec: &mut RunnerSpec, can_fail: bool) {
+    spec.env.retain(|variable| variable.key != CAN_FAIL_VARIABLE);
+    spec.env.extend(can_fail.then(|| EnvVar { key: CAN_FAIL_VARIABLE.into(), value: "1".into() }));
 }
 
 #[cfg(test)]

@@ -7,10 +7,11 @@ use muster_client::{Backoff, ClientError, Connector, RetryPolicy};
 use muster_frameworks::Framework;
 use muster_proto::session_end::SessionEnd;
 use muster_proto::v1::{AttemptReport, CancelReason, Outcome, OutputRequest, RunSummary, RunnersEnded, TaskRow};
-use muster_report::ends::{can_be_joined, request};
+use muster_report::ends::{can_be_joined, can_fail, request};
 use tokio::time::Instant;
 
 use super::super::outputs;
+use super::deaths::Deaths;
 use super::joint::Joint;
 use super::loaded::{Trouble, trouble};
 use super::stored_end;
@@ -35,13 +36,18 @@ pub(crate) struct SessionEnds {
     in_copies: bool,
     /// True if the workers keep their reports for a join, by this command or another one.
     can_be_joined: bool,
+    /// Time since which this process hosts a run that it has taken over, in milliseconds since 1970.
+    pub(crate) hosted_since_ms: Option<u64>,
+    /// Time at which the last test began in a loaded suite.
+    last_start_ms: u64,
+    deaths: Deaths,
 }
 
 impl SessionEnds {
     /// Creates the value for a run that another command has submitted.
     pub(crate) fn of(run: &RunSummary) -> Self {
         let can_be_joined = can_be_joined(run);
-        Self { can_be_joined, must_be_known: can_be_joined, ..Self::default() }
+        Self { can_be_joined, must_be_known: can_be_joined || can_fail(run), ..Self::default() }
     }
 
     /// Returns true if the submitting command of this ended run did not get to join the reports of the workers.
@@ -65,7 +71,10 @@ impl SessionEnds {
             self.writes = (!runner.writes.is_empty()).then(|| sanitise::line(&runner.writes.join(", ")).into_owned());
             self.in_copies = runner.writes_in_copy;
         }
+        self.deaths.note(row);
         for attempt in &row.attempts {
+            let loaded = attempt.report.as_ref().filter(|report| report.outcome() != Outcome::Env);
+            self.last_start_ms = self.last_start_ms.max(loaded.map_or(0, |report| report.started_wall_ms));
             match attempt.report.as_ref().map(AttemptReport::outcome) {
                 Some(Outcome::Passed | Outcome::Failed | Outcome::Skipped) => {
                     self.workers.entry(attempt.worker.clone()).or_default().insert(row.index);
@@ -77,6 +86,11 @@ impl SessionEnds {
                 _ => {}
             }
         }
+    }
+
+    /// Adds to the troubles of a run without a cluster that processes were killed, if so.
+    pub(crate) fn explain(&self, troubles: &mut [Trouble], reports: &mut Reports) {
+        self.deaths.explain(troubles, self.must_be_known, reports);
     }
 
     /// Returns true if a failed end of one worker says nothing about the run.
@@ -106,7 +120,7 @@ impl SessionEnds {
     /// Waits for the end of pytest on every worker. Reports what pytest printed there, or here if their reports are joined.
     /// Returns the reasons why the run is not green, if any.
     pub(crate) async fn finish(
-        self,
+        &self,
         session: &Session,
         interrupts: &Interrupts,
         reports: &mut Reports,
@@ -115,7 +129,11 @@ impl SessionEnds {
         let until = Instant::now() + FINISH_WAIT_MAX;
         let mut ends = Vec::new();
         for worker in self.workers.keys() {
-            ends.push(limited(wait(session, reports, run_id, worker), interrupts, until).await);
+            // If no test was left to run, nothing has loaded the suite again.
+            ends.push(match self.hosted_since_ms.is_some_and(|since_ms| self.last_start_ms < since_ms) {
+                true => Err("it was killed with the process that hosted the run".to_owned()),
+                false => limited(wait(session, reports, run_id, worker), interrupts, until).await,
+            });
         }
         let mut troubles = Vec::new();
         if let Some(joint) = self.joint.as_ref().filter(|_| !ends.is_empty()) {
@@ -182,7 +200,7 @@ impl SessionEnds {
     }
 
     /// Reports the end of pytest for a run that has already ended.
-    pub(crate) async fn show(self, reader: &mut Reader, reports: &mut Reports, run: &RunSummary) -> Vec<Trouble> {
+    pub(crate) async fn show(&self, reader: &mut Reader, reports: &mut Reports, run: &RunSummary) -> Vec<Trouble> {
         if let Some(end) = &run.joined_end {
             return stored_end::tell(end, reports).into_iter().chain(self.lost_files()).collect();
         }

@@ -57,6 +57,7 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     let writes = plan_end(draft, header).await?;
     if let Some(runner) = &mut draft.options().runner {
         pytest::expect_shape(runner, if is_whole_list { &header.shape } else { "" });
+        pytest::expect_verdict_at_end(runner, header.end_can_fail);
         (runner.writes_in_copy, runner.writes) = (in_copy && !writes.is_empty(), writes);
     }
     if is_whole_list {

@@ -144,7 +144,7 @@ pub(super) fn trouble(ended: &RunnersEnded) -> Option<Trouble> {
         }
         (_, signal @ 1..) => {
             let how = attempt::signal_name(signal);
-            let line = format!("pytest was killed by {how} after its last test: its final reports may be missing");
+            let line = format!("pytest was killed by {how}: its final reports may be missing");
             Some(Trouble { code: INCOMPLETE, line })
         }
         (code @ 1.., _) => {

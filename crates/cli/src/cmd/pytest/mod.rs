@@ -4,6 +4,7 @@
 mod child;
 mod collect;
 pub(crate) mod collected;
+mod deaths;
 mod ends;
 mod joint;
 mod list;

@@ -78,7 +78,7 @@ impl Keeper {
             Ok(Some(template)) => match &template.stage {
                 Stage::Ready { .. } if !template.ending => template.is_whole(),
                 Stage::Failed { why } => return Use::Never(why.clone()),
-                Stage::Loading | Stage::Ready { .. } | Stage::Over { .. } => return Use::Waits,
+                Stage::Loading | Stage::Ready { .. } | Stage::Lost | Stage::Over { .. } => return Use::Waits,
             },
             Ok(None) => return Use::Never("its run has no runner".to_owned()),
             Err(error) => return Use::Never(error.to_string()),

@@ -76,6 +76,9 @@ impl Keeper {
 
     /// Queues a test that its runner has doubted.
     pub(super) fn wait_for_check(&mut self, start: Start, check: Check) {
+        if self.is_whole(run_of(&start)) {
+            return self.wait_in_suite(Start { isolate: false, ..start });
+        }
         for runner in self.slots.iter_mut().filter_map(|slot| slot.runner.as_mut()) {
             if runner.run == run_of(&start) && !self.runners.with_locks.contains(&runner.run) {
                 runner.catch_up.note_doubt(&start, check);

@@ -29,6 +29,10 @@ impl Keeper {
     /// Hands waiting tests to the runners that ask for work.
     pub(in super::super) fn feed_runners(&mut self, now: Now) {
         for slot in 0..self.slots.len() {
+            if self.slots[slot].runner.as_ref().is_some_and(|runner| self.must_leave(runner)) {
+                self.nothing_of_suite(slot, now, true);
+                continue;
+            }
             if self.slots[slot].runner.as_ref().is_some_and(|runner| !runner.stopping) && self.feed_of_suite(slot, now)
             {
                 continue;
@@ -54,6 +58,15 @@ impl Keeper {
                 self.answer_nothing(slot, now, false);
             }
         }
+    }
+
+    /// Returns true if the runner's template was lost. What it had started for the tests is gone with it.
+    fn must_leave(&self, runner: &Runner) -> bool {
+        let template = self.runners.templates.get(&runner.run_id);
+        !runner.stopping
+            && !runner.recalled
+            && runner.reserved.is_none()
+            && template.is_some_and(|template| template.stage == Stage::Lost)
     }
 
     /// Returns the queue position of the runner's next test.
@@ -304,8 +317,11 @@ impl Keeper {
             let tell =
                 if origin == Origin::Template { KeeperMessage::Serve(place) } else { KeeperMessage::Fork(place) };
             let told = self.runners.hub.as_mut().is_some_and(|hub| hub.tell(template_id, &tell));
-            // If the template did not get the message, its process ends, and the slot notices that.
-            if told || loaded.is_some() { Ok(loaded) } else { Err(io::Error::other("its template has exited")) }
+            // A template that was to serve ends in the slot, which notices that.
+            if !told && loaded.is_none() {
+                return self.template_is_lost(&run_id);
+            }
+            Ok(loaded)
         };
         match made {
             Ok(process) => {

@@ -22,9 +22,11 @@ pub(super) enum Stage {
     Loading,
     /// The template is ready: runners can be made.
     Ready { runners: Origin },
-    /// The process that ran the tests itself has exited. Another process loads the suite for the remaining tests.
+    /// The template has died. Its runners end the tests that they have, and get no more.
+    Lost,
+    /// The template was lost, or ran the tests itself and has exited. Another one loads the suite for the remaining tests.
     Over { exit_code: i32, signal: u32 },
-    /// The template ended too early. No test of its run can be executed here.
+    /// The suite cannot be loaded, or its processes keep dying. No test of its run can be executed here.
     Failed { why: String },
 }
 
@@ -57,6 +59,8 @@ pub(crate) struct Template {
     pub(super) printed_before_end: u64,
     /// Worst exit code of the runners that were told to stop.
     pub(super) runners_exit_code: i32,
+    /// Exit code and signal of an earlier template of the run that was lost with its reports.
+    pub(super) lost: Option<(i32, u32)>,
 }
 
 impl Template {

@@ -178,7 +178,7 @@ impl Keeper {
 
     /// Handles a runner for which there are no tests. It is told as soon as this is certain, so that it does the final
     /// teardown after its last test.
-    fn nothing_of_suite(&mut self, slot: usize, now: Now, yields: bool) {
+    pub(super) fn nothing_of_suite(&mut self, slot: usize, now: Now, yields: bool) {
         let Some(runner) = &mut self.slots[slot].runner else { return };
         if runner.wants {
             let idle = runner.is_idle();
@@ -249,7 +249,7 @@ impl Keeper {
             Ok(Some(template)) => match &template.stage {
                 // A template that runs the tests itself may still exist after it was told to end.
                 Stage::Ready { .. } => return !template.ending && (!template.is_whole() || template.process.is_some()),
-                Stage::Loading | Stage::Over { .. } => return false,
+                Stage::Loading | Stage::Lost | Stage::Over { .. } => return false,
                 Stage::Failed { why } => why.clone(),
             },
             Ok(None) => "its run has no runner".to_owned(),

@@ -64,6 +64,8 @@ impl Keeper {
                 if let Some(process) = &mut template.process {
                     process.kill(StopCause::Unspecified, now.monotonic_ms);
                 }
+                let run_id = template.context.told().run_id.clone();
+                return self.template_is_lost(&run_id);
             }
         }
         Ok(())
@@ -81,6 +83,12 @@ impl Keeper {
             }
             Some(RunnerMessage::Result(result)) => {
                 self.test_ended(slot, now, &result);
+                if result.doubtful && self.slots[slot].runner.as_ref().is_some_and(|runner| self.is_whole(runner.run)) {
+                    // The check needs a new process, and the suite can only have one.
+                    self.session_ended(slot, now)?;
+                    self.stop_runner(slot, now);
+                    return Ok(());
+                }
                 if let Some(runner) = self.slots[slot].runner.as_ref().filter(|_| !result.stop.is_empty()) {
                     // Another slot could begin the next test before the coordinator has cancelled it.
                     self.runners.suites.pause(runner.run, now.monotonic_ms + SESSION_OVER_MS);

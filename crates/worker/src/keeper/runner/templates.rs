@@ -65,6 +65,7 @@ impl Keeper {
             ending: false,
             printed_before_end: 0,
             runners_exit_code: 0,
+            lost: None,
         };
         let spec = run.runner.clone().unwrap_or_default();
         if !spec.programs.is_empty() {
@@ -97,11 +98,11 @@ impl Keeper {
             let context = context.clone();
             let output = || self.options.spool.with_extension(format!("template{run}"));
             let output = before.map_or_else(output, |before| before.output_path.clone());
-            let (deaths, exit_code) = before.map_or((0, 0), |before| (before.deaths, before.runners_exit_code));
+            let kept = before.map(|before| (before.deaths, before.runners_exit_code, before.lost)).unwrap_or_default();
             self.load(now, &context, output, &[])?;
             let mut template = self.runners.templates.get_mut(&context.run_id);
             if let Some(template) = &mut template {
-                (template.deaths, template.runners_exit_code) = (deaths, exit_code);
+                (template.deaths, template.runners_exit_code, template.lost) = kept;
             }
             return Ok(template);
         }
@@ -220,7 +221,7 @@ impl Keeper {
 
     /// Ends the template after its last runner has exited.
     pub(super) fn finish_template(&mut self, now: Now, run_id: &str) {
-        let busy = self.slots.iter().filter_map(|slot| slot.runner.as_ref()).any(|runner| runner.run_id == run_id);
+        let busy = self.has_runners(run_id);
         let Some(template) = self.runners.templates.get_mut(run_id).filter(|template| template.ending && !busy) else {
             return;
         };
@@ -252,15 +253,37 @@ impl Keeper {
         }
     }
 
-    /// Removes templates whose processes have exited.
+    fn has_runners(&self, run_id: &str) -> bool {
+        self.slots.iter().filter_map(|slot| slot.runner.as_ref()).any(|runner| runner.run_id == run_id)
+    }
+
+    /// Removes templates whose processes have exited. Their directory stays as long as a runner writes to it.
     pub(in super::super) fn collect_templates(&mut self) -> io::Result<()> {
-        let over = |template: &Template| {
-            template.process.as_ref().is_some_and(|process| !process.root_is_alive() && self.orphans.none_of(process))
-        };
-        let ended: Vec<String> =
-            self.runners.templates.iter().filter(|(_, at)| over(at)).map(|(id, _)| id.clone()).collect();
-        for run_id in ended {
-            self.template_ended(&run_id)?;
+        let is_dead = |template: &Template| template.process.as_ref().is_some_and(|process| !process.root_is_alive());
+        let dead: Vec<String> =
+            self.runners.templates.iter().filter(|(_, at)| is_dead(at)).map(|(id, _)| id.clone()).collect();
+        for run_id in dead {
+            self.template_is_lost(&run_id)?;
+            let process = self.runners.templates.get(&run_id).and_then(|template| template.process.as_ref());
+            if process.is_some_and(|process| self.orphans.none_of(process)) && !self.has_runners(&run_id) {
+                self.template_ended(&run_id)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles a template that makes no more runners, not even those that it was asked for.
+    pub(super) fn template_is_lost(&mut self, run_id: &str) -> io::Result<()> {
+        let template = self.runners.templates.get_mut(run_id);
+        if let Some(template) = template.filter(|template| matches!(template.stage, Stage::Ready { .. })) {
+            template.stage = Stage::Lost;
+        }
+        for slot in 0..self.slots.len() {
+            let is_expected =
+                |runner: &mut super::Runner| runner.run_id == run_id && runner.expected_until_ms.is_some();
+            if let Some(runner) = self.slots[slot].runner.take_if(is_expected) {
+                self.hand_back(runner)?;
+            }
         }
         Ok(())
     }
@@ -276,15 +299,23 @@ impl Keeper {
         let (code, signal) = process.root_status();
         let code = if code == 0 { template.runners_exit_code } else { code };
         let (ending, loading) = (template.ending, template.stage == Stage::Loading);
+        let is_replaced = template.stage == Stage::Lost && !ending && !fenced;
         let when = if loading { "while it loaded the suite" } else { "unexpectedly" };
         let how =
             if signal == 0 { format!("exit code {code}") } else { crate::system::signals::name(signal).to_owned() };
         // If the output cannot be read, the message only lacks this detail.
         let error = if loading { pytest::load_error(&template.output_path).ok().flatten() } else { None };
         let error = error.map_or_else(String::new, |error| format!(": {error}"));
-        template.stage = Stage::Failed { why: format!("its runner ended {when} ({how}){error}") };
-        // After a runner's failure, this worker's own end must count.
-        if template.runners_exit_code == 0
+        let why = format!("its runner ended {when} ({how}){error}");
+        if is_replaced {
+            remove(&directory);
+            (template.stage, template.lost) = (Stage::Over { exit_code: code, signal }, Some((code, signal)));
+            self.runner_died_idle(run_id, &why);
+            return Ok(());
+        }
+        template.stage = Stage::Failed { why };
+        // After a runner's failure or a loss, this worker's own end must count.
+        if (template.runners_exit_code, template.lost) == (0, None)
             && let Err(error) = std::fs::rename(directory.join(BUNDLE_FILE), bundle_beside(&template.output_path))
             && error.kind() != io::ErrorKind::NotFound
         {
@@ -334,6 +365,7 @@ impl Keeper {
 
 /// Returns the end of a template, with the place of what it printed then.
 fn end_of(template: &Template, exit_code: i32, signal: u32) -> RunnersEnded {
+    let (exit_code, signal) = template.lost.filter(|lost| *lost != (0, 0)).unwrap_or((exit_code, signal));
     let RunContext { run, run_id, .. } = template.context.told();
     let output_path = Bytes::copy_from_slice(template.output_path.as_os_str().as_bytes());
     RunnersEnded {

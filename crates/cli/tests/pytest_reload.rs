@@ -1,0 +1,214 @@
+//! A pytest suite is loaded again after one of its processes was killed, and its tests still get pytest's results.
+
+mod support;
+
+use rustix::process::{Pid, Signal, kill_process};
+use support::suite::Suite;
+use support::{Done, Running, until};
+
+/// `/proc/self` gives the process id without making muster load the suite in each slot.
+const KILLS_THE_LOADER: &str = "\
+import contextlib, os, select, pytest
+
+with open('loads', 'a') as file: print(os.readlink('/proc/self'), file=file)
+
+@pytest.fixture(autouse=True)
+def first_loader_is_dead():
+    with open('loads') as file: pid = int(file.readline())
+    with contextlib.suppress(ProcessLookupError):
+        handle = os.pidfd_open(pid)
+        os.kill(pid, 9)
+        select.select([handle], [], [])
+";
+
+const OF_ALL_KINDS: &str = "\
+import os, pytest
+
+@pytest.mark.parametrize('n', range(30))
+def test_each(n): assert n != 20
+
+def test_needs_a_second_process(): os._exit(1)
+";
+
+#[test]
+fn killed_loader_costs_no_test_its_result() {
+    for more in [&[][..], &["--no-fork"]] {
+        let files = [("conftest.py", KILLS_THE_LOADER), ("test_a.py", OF_ALL_KINDS)];
+        let Some(suite) = Suite::new(&files) else { return };
+        let done = suite.muster(&[&["--slots", "2"], more].concat());
+        done.says("31 selected = 29 passed + 1 failed + 1 crashed").says("pytest was killed by SIGKILL");
+    }
+}
+
+#[test]
+fn killed_loader_leaves_the_run_incomplete() {
+    let tests = "def test_1(): pass\ndef test_2(): pass\n";
+    let Some(suite) = Suite::new(&[("conftest.py", KILLS_THE_LOADER), ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(3).says("2 selected = 2 passed").says("final reports may be missing");
+}
+
+const FILLS: &str = "\
+import pytest, shop
+pytestmark = pytest.mark.xdist_group('all')
+
+def test_fills(): shop.add('a')
+";
+
+const WAITS: &str = "\
+import os, pytest, shop
+pytestmark = pytest.mark.xdist_group('all')
+
+def test_first(): shop.first()
+
+def test_waits():
+    if not os.path.exists('pid'):
+        with open('pid.new', 'w') as file: file.write(str(os.getpid()))
+        os.rename('pid.new', 'pid')
+        open('gate').read()
+";
+
+const NEEDS: &str = "\
+def test_needs_its_file(): assert shop.has('b')
+def test_needs_another_file(): assert shop.has('a')
+def test_fails(): assert shop.has('c')
+";
+
+const SHOP: (&str, &str) =
+    ("shop.py", "items = set()\nadd, has = items.add, items.__contains__\ndef first(): add('b')\n");
+
+fn failed(suite: &Suite) -> Vec<String> {
+    let is_green = |result: &str| ["passed", "flaky"].contains(&result);
+    suite.tasks().into_iter().filter(|(_, task)| !is_green(&task.result)).map(|(name, _)| name).collect()
+}
+
+fn dependent_suite() -> Option<Suite> {
+    Suite::new(&[SHOP, ("test_a.py", FILLS), ("test_b.py", &format!("{WAITS}{NEEDS}"))])
+}
+
+fn run_to_the_gate(suite: &Suite, options: &[&str]) -> Running {
+    suite.sandbox.fifo("gate");
+    let muster = suite.start("run", options);
+    until(|| suite.sandbox.path("pid").exists(), || muster.stdout() + &muster.stderr());
+    muster
+}
+
+#[test]
+fn resumed_run_repeats_what_a_test_needs() {
+    for slots in ["1", "2"] {
+        let Some(suite) = dependent_suite() else { return };
+        run_to_the_gate(&suite, &["--slots", slots]).kill();
+        suite.sandbox.run("attach last").exits(1);
+        assert_eq!(failed(&suite), ["test_b.py::test_fails"], "--slots {slots}");
+    }
+}
+
+#[test]
+fn new_process_repeats_what_a_test_needs() {
+    for slots in ["1", "2"] {
+        let Some(suite) = dependent_suite() else { return };
+        let muster = run_to_the_gate(&suite, &["--slots", slots]);
+        let pid = suite.sandbox.read("pid").parse().ok().and_then(Pid::from_raw).expect("a process id");
+        kill_process(pid, Signal::KILL).expect("it waits for the gate");
+        muster.wait().exits(1);
+        assert_eq!(failed(&suite), ["test_b.py::test_fails"], "--slots {slots}");
+    }
+}
+
+#[test]
+fn one_slot_repeats_no_crash_and_checks_once() {
+    let tests = "\
+import os, pytest, shop
+
+def test_fills():
+    shop.add('a')
+    with open('fills', 'a') as file: print('ran', file=file)
+
+def test_crashes(): os._exit(1)
+def test_needs(): assert shop.has('a')
+
+@pytest.mark.parametrize('n', range(5))
+def test_fails(n): assert shop.has('b')
+";
+    let Some(suite) = Suite::new(&[SHOP, ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "1"]).exits(1).says("8 selected = 2 passed + 5 failed + 1 crashed");
+    assert_eq!(suite.sandbox.lines("fills").len(), 2);
+}
+
+#[test]
+fn end_of_a_replaced_process_does_not_count() {
+    let conftest = "def pytest_sessionfinish(session): session.exitstatus = 7 if session.testsfailed else 0\n";
+    let tests = "\
+import os, shop
+
+def test_fills(): shop.add('a')
+
+def test_dies_once():
+    if not os.path.exists('died'):
+        open('died', 'w').close()
+        os._exit(1)
+
+def test_needs(): assert shop.has('a')
+";
+    let Some(suite) = Suite::new(&[SHOP, ("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "1"]).exits(0).says("3 selected = 2 passed + 1 flaky");
+}
+
+const COVERED: (&str, &str) = ("shop.py", "def first():\n    pass\ndef last():\n    pass\n");
+
+/// Kills muster during the second of three tests, and resumes the run.
+fn resumed(conftest: &str, options: &[&str], slots: &str) -> Option<(Suite, Done)> {
+    let tests = format!("{WAITS}def test_last(): shop.last()\n");
+    let suite = Suite::new(&[COVERED, ("conftest.py", conftest), ("test_a.py", &tests)])?;
+    run_to_the_gate(&suite, &[&["--slots", slots, "--"], options].concat()).kill();
+    let done = suite.sandbox.run("attach last");
+    Some((suite, done))
+}
+
+#[test]
+fn attach_waits_for_the_end_of_pytest() {
+    let conftest = "def pytest_sessionfinish(session): session.exitstatus = 1\n";
+    for slots in ["1", "2"] {
+        let Some((_, done)) = resumed(conftest, &[], slots) else { return };
+        done.exits(3).says("3 selected = 3 passed").says("pytest failed after its last test");
+    }
+}
+
+#[test]
+fn resumed_run_checks_the_limit_of_coverage() {
+    for (limit, code) in [("--cov-fail-under=70", 0), ("--cov-fail-under=100", 3)] {
+        let Some((suite, done)) = resumed("", &["--cov=shop", limit], "2") else { return };
+        for done in [done, suite.sandbox.run("attach last")] {
+            done.exits(code).says("Total coverage: 75.00%").says("may lack some tests");
+        }
+    }
+}
+
+#[test]
+fn run_killed_before_its_coverage_is_not_green() {
+    let conftest = "\
+def pytest_sessionfinish():
+    open('pid', 'w').close()
+    open('gate').read()
+";
+    let tests = "import shop\ndef test_a(): shop.first()\n";
+    let Some(suite) = Suite::new(&[COVERED, ("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+    run_to_the_gate(&suite, &["--", "--cov=shop", "--cov-fail-under=100"]).kill();
+    suite.sandbox.run("attach last").exits(3).says("1 selected = 1 passed");
+}
+
+#[test]
+fn coverage_lost_in_a_crash_is_named() {
+    let tests = "\
+import os, pytest, shop
+pytestmark = pytest.mark.xdist_group('all')
+
+def test_a(): shop.first()
+
+def test_dies_once():
+    if not os.path.exists('died'):
+        open('died', 'w').close()
+        os._exit(1)
+";
+    let Some(suite) = Suite::new(&[COVERED, ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "1", "--", "--cov=shop", "--cov-fail-under=75"]).exits(3).says("may lack some tests");
+}
