@@ -1,5 +1,5 @@
 //! Tests that fail or crash only because of other tests in their process. Alone they pass, but the run must fail, as it
-//! does with the plain tool.
+//! does with the plain tool. The other way round, a test that needs the others must pass after a kill has separated them.
 
 mod support;
 
@@ -121,4 +121,40 @@ fn pytest_crash_after_another_test_stays_a_crash() {
     let options = format!("--python {}", python.display());
     let done = run(&Sandbox::new(), 0, &[("pytest.ini", "[pytest]\n"), ("test_shop.py", tests)], &options);
     done.exits(1).says("2 selected = 1 passed + 1 crashed");
+}
+
+/// Shell commands that kill the test process, its runner and its keeper.
+const KILLS: [&str; 3] = [
+    "kill -9 $PPID",
+    "kill -9 $(cut -d' ' -f4 /proc/$PPID/stat)",
+    "kill -9 $(cut -d' ' -f4 /proc/$(cut -d' ' -f4 /proc/$PPID/stat)/stat)",
+];
+
+#[test]
+fn cargo_test_keeps_its_company_after_a_kill() {
+    for kill in KILLS {
+        let tests = format!(
+            "#[test] fn a() {{ CLOSED.store(true, SeqCst) }}\n\
+             #[test] fn b() {{ if std::fs::create_dir(\"$NOTED\").is_ok() {{\n\
+                 std::process::Command::new(\"sh\").args([\"-c\", \"{kill}\"]).status();\n\
+                 loop {{ std::thread::park() }} }} }}\n\
+             #[test] fn c() {{ assert!(CLOSED.load(SeqCst)) }}\n#[test] fn d() {{ panic!(\"always\") }}\n"
+        );
+        let done = cargo(&Sandbox::new(), 0, &tests, ONE_THREAD).exits(1);
+        done.says("+ 1 failed").says("always").does_not_say("assertion failed");
+    }
+}
+
+#[test]
+fn go_test_keeps_its_company_after_a_kill() {
+    for kill in KILLS {
+        let tests = format!(
+            "func TestA(t *testing.T) {{ closed = true }}\n\
+             func TestB(t *testing.T) {{ if os.Mkdir(\"$NOTED\", 0700) == nil {{\n\
+                 os.StartProcess(\"/bin/sh\", []string{{\"sh\", \"-c\", \"{kill}\"}}, &os.ProcAttr{{}}); select {{}} }} }}\n\
+             func TestC(t *testing.T) {{ if !closed {{ t.Fail() }} }}\n"
+        );
+        let Some(done) = go(&Sandbox::new(), &tests, "--confirm-failures off") else { return };
+        done.exits(0).says("3 selected");
+    }
 }

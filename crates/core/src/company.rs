@@ -1,4 +1,5 @@
 //! Other tests in the same process can make a test fail. So after such a failure, a pass is checked among those tests.
+//! They can also make it pass. So a failure is checked among them if a lost worker has run them.
 
 use muster_proto::limits::COMPANY_BYTES_MAX;
 use muster_proto::v1::{Attempt, Outcome};
@@ -24,8 +25,7 @@ pub(crate) fn needs_check(run: &Run, index: u32, task: &Task) -> bool {
 /// program, the nearest ones are named, and earlier ones first. Empty if there are no others.
 pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {
     let Some((program, own)) = item.split_once(' ') else { return Vec::new() };
-    let programs = run.options().runner.iter().flat_map(|runner| &runner.programs);
-    if !programs.into_iter().any(|one| one.together && (one.name == program || one.name.is_empty())) {
+    if !runs_together(run, program) {
         return Vec::new();
     }
     let mut bytes = 0;
@@ -40,6 +40,39 @@ pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {
     names.push(own.to_owned());
     names.extend((index + 1..u32::MAX).map_while(&mut name));
     if names.len() > 1 { names } else { Vec::new() }
+}
+
+fn runs_together(run: &Run, program: &str) -> bool {
+    let mut programs = run.options().runner.iter().flat_map(|runner| &runner.programs);
+    programs.any(|one| one.together && (one.name == program || one.name.is_empty()))
+}
+
+/// Returns the names of the tests that have passed in a program that was interrupted, the nearest ones if there are many.
+/// Only the first of its remaining tests gets them, for all.
+pub(crate) fn before_loss(run: &Run, index: u32, task: &Task, item: &str) -> Vec<String> {
+    let was_lost = |task: &Task| {
+        let last = task.attempts().last().map(outcome_of);
+        task.result().is_none() && matches!(last, Some(Outcome::Lost | Outcome::Preempted))
+    };
+    let Some((program, _)) = item.split_once(' ').filter(|(of, _)| was_lost(task) && runs_together(run, of)) else {
+        return Vec::new();
+    };
+    let of_program = |index: u32| {
+        let task = run.task(index)?;
+        Some((task, task.spec().item.strip_prefix(program)?.strip_prefix(' ')?.to_owned()))
+    };
+    let earlier = || (0..index).rev().map_while(of_program);
+    if earlier().any(|(task, _)| was_lost(task)) {
+        return Vec::new();
+    }
+    let all = earlier().chain((index + 1..u32::MAX).map_while(of_program));
+    let passed = all.filter(|(task, _)| task.attempts().last().map(outcome_of) == Some(Outcome::Passed));
+    let mut bytes = 0;
+    let fits = |name: &String| {
+        bytes += name.len();
+        bytes <= COMPANY_BYTES_MAX
+    };
+    passed.map(|(_, name)| name).take_while(fits).collect()
 }
 
 /// Returns the earlier files of a suite in which a test has passed on the worker of this task's last attempt, nearest

@@ -124,7 +124,10 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
     let options = run.options();
     let batched = !spec.item.is_empty() && options.runner.as_ref().is_some_and(|runner| !runner.programs.is_empty());
     let is_doubted = !spec.item.is_empty() && company::needs_check(run, at.index, task);
-    let company = if is_doubted { company::of(run, at.index, &spec.item) } else { Vec::new() };
+    let company = match is_doubted {
+        true => company::of(run, at.index, &spec.item),
+        false => company::before_loss(run, at.index, task, &spec.item),
+    };
     let confirms = is_doubted && (run.is_suite() || !company.is_empty());
     Some(LeaseMessage {
         task: Some(at),

@@ -21,6 +21,7 @@ impl Keeper {
         match request {
             keeper_request::Kind::Start(mut start) => {
                 self.runners.has_work(&start);
+                self.runners.interrupted.resume(&mut start);
                 if self.runs_one_at_a_time(&start) {
                     start.slots = u32::try_from(self.slots.len()).unwrap_or(u32::MAX);
                 }

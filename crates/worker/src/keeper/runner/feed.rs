@@ -108,7 +108,7 @@ impl Keeper {
     }
 
     /// Returns the program that contains a test. The nameless program stands for those added during the run.
-    fn program(&self, start: &Start) -> Option<&TestProgram> {
+    pub(super) fn program(&self, start: &Start) -> Option<&TestProgram> {
         let context = self.contexts.get(&start.task.unwrap_or_default().run)?.as_ref()?;
         let programs = &context.told().runner.as_ref()?.programs;
         let named = |name: &str| programs.iter().find(|program| program.name == name);

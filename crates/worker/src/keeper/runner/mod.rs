@@ -12,6 +12,7 @@ mod doubt;
 mod ends;
 mod feed;
 mod hub;
+mod interrupted;
 mod order;
 mod pick;
 mod process;
@@ -58,6 +59,7 @@ pub(super) struct Runners {
     with_locks: BTreeSet<u64>,
     checked: doubt::Checked,
     suspects: Suspects,
+    pub(super) interrupted: interrupted::Interrupted,
     pub(super) suites: Suites,
 }
 
@@ -104,6 +106,7 @@ impl Runners {
         self.stop_early.remove(&run);
         self.with_locks.remove(&run);
         self.suspects.forget(run);
+        self.interrupted.forget(run);
         self.checked.forget(run);
         self.groups_that_go_on.retain(|(of, _)| *of != run);
         self.doubtful.retain(|(of, _), _| *of != run);

@@ -5,7 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_frameworks::runner_protocol::{Outcome, TestResult};
-use muster_proto::v1::TaskRef;
+use muster_proto::v1::{Start, TaskRef};
+
+use super::pick::program_of;
+use super::stretch::run_of;
 
 /// The crash of each run and program that no test has explained yet, and the indexes of the tests that have not run again.
 #[derive(Default)]
@@ -30,6 +33,11 @@ impl Suspects {
         let message =
             format!("its program ended with {crash} while it ran beside other tests; alone, each of them passes");
         has_passed.then(|| TestResult { outcome: Outcome::Failed, message, ..result.clone() })
+    }
+
+    /// Returns true if the program of this test has a crash that is not explained yet.
+    pub(super) fn has_crash(&self, start: &Start) -> bool {
+        !self.0.is_empty() && self.0.contains_key(&(run_of(start), program_of(start).to_owned()))
     }
 
     pub(super) fn forget(&mut self, run: u64) {

@@ -240,6 +240,17 @@ impl Keeper {
         if was_checked && !current.start.confirms && result.outcome != Outcome::Skipped {
             self.runners.checked.note(&current.start, result.outcome != Outcome::Passed);
         }
+        self.settle(slot_number, current, result, was_checked);
+    }
+
+    /// Records the result of a test, unless it must run again among other tests or alone.
+    fn settle(&mut self, slot_number: usize, current: Current, result: &TestResult, was_checked: bool) {
+        let company = self.lacking_company(&current.start, result);
+        if let Some(company) = company.filter(|_| !was_checked && !current.revoked) {
+            let mut start = Start { company, ..current.start };
+            self.check_in_order(&mut start);
+            return self.queue.push_back(start);
+        }
         let task = current.start.task.unwrap_or_default();
         let blamed = self.runners.suspects.judge(task, program_of(&current.start), result);
         let result = blamed.as_ref().unwrap_or(result);
