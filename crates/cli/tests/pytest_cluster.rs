@@ -127,9 +127,13 @@ import time, uuid, pytest
 @pytest.mark.parametrize('kind, value', [('clock', time.time_ns()), *((f'id{n}', str(uuid.uuid4())) for n in 'xyz')])
 def test_value(kind, value): open('$NOTED', 'a').write(kind + '\\n')
 ";
-    let Some(mut ran) = run(&[("test_a.py".into(), module)], "4 selected = 4 passed") else { return };
-    ran.sort();
-    assert_eq!(ran, ["clock", "idx", "idy", "idz"]);
+    // After `getpid`, each runner loads the suite once more, with names of its own.
+    for conftest in ["", "import os\nos.getpid()\n"] {
+        let files = [("conftest.py".into(), conftest), ("test_a.py".into(), module)];
+        let Some(mut ran) = run(&files, "4 selected = 4 passed") else { return };
+        ran.sort();
+        assert_eq!(ran, ["clock", "idx", "idy", "idz"]);
+    }
 }
 
 #[test]

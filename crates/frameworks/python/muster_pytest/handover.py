@@ -67,9 +67,9 @@ class Given:
         for name in tests:
             if name not in known:
                 spare.setdefault(name.partition("[")[0], deque()).append(name)
-        found = dict(tests)
+        listed = {}
         for name in missing:
             same = spare.get(name.partition("[")[0])
             if same:
-                found[name] = tests[same.popleft()]
-        return found
+                listed[same.popleft()] = name
+        return {listed.get(name, name): test for name, test in tests.items()}
