@@ -12,15 +12,16 @@ import os
 import signal
 import socket
 import threading
+from subprocess import CalledProcessError
 from typing import TYPE_CHECKING, Any
+
+import pytest
 
 from muster_pytest import limits
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from types import FrameType
-
-    import pytest
 
 _signal, _kill, _Timer, _UnknownHost = signal.signal, signal.pthread_kill, threading.Timer, socket.gaierror
 
@@ -35,9 +36,13 @@ DATABASE_ERRORS = frozenset(("DatabaseError", "InterfaceError"))
 
 def note(call: pytest.CallInfo, report: pytest.TestReport) -> None:
     """Called for each exception of a test."""
-    if getattr(report, "when", "") == "setup" and call.excinfo is not None and is_taken(call.excinfo.value):
+    if call.excinfo is None:
+        return
+    error, is_setup = call.excinfo.value, getattr(report, "when", "") == "setup"
+    if is_setup and is_taken(error):
         setattr(report, MARK, True)
-    if call.excinfo is not None and any(map(is_from_outside, causes(call.excinfo.value))):
+    # A command such as `docker run` tells of a port in use only by its exit code.
+    if any(is_from_outside(cause) or (is_setup and isinstance(cause, CalledProcessError)) for cause in causes(error)):
         setattr(report, COLLISION, True)
 
 
@@ -68,13 +73,15 @@ def may_have_collided(reports: list[pytest.TestReport]) -> bool:
     return True in [report.__dict__.pop(COLLISION, False) for report in reports]
 
 
-def judge(given: dict[str, object], reports: list[pytest.TestReport], result: dict[str, object]) -> bool:
-    """Whether the result is that the test belongs elsewhere: only where the keeper says that there are `others`."""
+def is_refused(given: dict[str, object], reports: list[pytest.TestReport], result: dict[str, object]) -> bool:
+    """Whether the failed test belongs elsewhere: only where the keeper says that there are `others`."""
     taken = [report.__dict__.pop(MARK, False) for report in reports]
-    if result["outcome"] != "failed" or not (any(taken) and given.get("others")):
-        return False
-    result["outcome"] = "elsewhere"
-    return True
+    return result["outcome"] == "failed" and any(taken) and bool(given.get("others"))
+
+
+def is_skip_for_taken(error: BaseException) -> bool:
+    """pytest calls no hook for the exception of a skip, so `note` misses it."""
+    return isinstance(error, pytest.skip.Exception) and is_taken(error)
 
 
 class Waiting:
@@ -135,6 +142,6 @@ class Waiting:
             raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
 
 
-def may_wait(fixture: pytest.FixtureDef[object]) -> bool:
-    """Whether setting it up may be waiting for what another runner has."""
-    return fixture.scope != "function" and not Waiting.active and threading.current_thread() is threading.main_thread()
+def may_wait() -> bool:
+    """Whether a setup that begins now can be watched."""
+    return not Waiting.active and threading.current_thread() is threading.main_thread()

@@ -41,6 +41,8 @@ BEFORE_S = 60
 BEFORE_ONE_S = 240
 # How long the setup of a fixture may go on when a thread of it could not have its port, since another runner has it.
 TAKEN_S = 1.0
+# After a session fixture has failed: how long to wait whether another runner's setup of it works.
+COPY_WAIT_MS = 300_000
 # A runner whose start and session fixtures took longer than this is not replaced by a new process.
 SETUPS_REPEATED_S = 0.5
 # The keeper recalls tests only behind one that takes longer than this.

@@ -1,5 +1,6 @@
 """The hooks by which pytest works for muster, in all roles."""
 
+import contextlib
 import json
 import os
 import sys
@@ -7,7 +8,7 @@ from time import monotonic as _monotonic
 
 import pytest
 
-from muster_pytest import again, anew, bundle, capture, child, elsewhere, environment, fixtures, forking, handover, journal
+from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, terminal, together, wire, written
 from muster_pytest.ahead import Helpers
 from muster_pytest.listing import Listener, Listing
@@ -297,14 +298,21 @@ class Plugin:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_fixture_setup(self, fixturedef):
-        began = _monotonic()
-        if self.runner is not None and self.runner.has_others and elsewhere.may_wait(fixturedef):
-            with elsewhere.Waiting():
-                yield
-        else:
+        runner = self.runner
+        if runner is None or fixturedef.scope == "function":
             yield
-        if self.runner is not None and fixturedef.scope == "session":
-            self.runner.setups.add(_monotonic() - began, fixturedef)
+            return
+        began, copy = _monotonic(), None
+        if not self.whole and self.context.directory and copies.is_same_everywhere(fixturedef, runner.item):
+            copy = copies.Copy(self.context.directory, fixturedef)
+        with elsewhere.Waiting() if runner.has_others and elsewhere.may_wait() else contextlib.nullcontext():
+            raised = (yield).excinfo
+        if fixturedef.scope == "session":
+            runner.setups.add(_monotonic() - began, fixturedef)
+        if copy is not None:
+            copy.end(is_made=raised is None)
+        if raised is not None and runner.has_others and runner.item is not None:
+            runner.gave_way |= elsewhere.is_skip_for_taken(raised[1]) or (copy is not None and copy.is_made_elsewhere())
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self):

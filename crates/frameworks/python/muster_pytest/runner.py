@@ -84,6 +84,8 @@ class Runner:
         self.item = None
         # Another runner may have what cannot be had here.
         self.has_others = False
+        # The setup of a shared fixture has shown that.
+        self.gave_way = False
         self.reports = []
         # Its start was sent, and the keeper may still recall it.
         self.announced = False
@@ -218,7 +220,7 @@ class Runner:
             self.used = usage()
         self.token = entry["token"]
         self.connection.queue({"type": "start", "token": self.token})
-        self.has_others = bool(entry.get("others"))
+        self.has_others, self.gave_way = bool(entry.get("others")), False
         self.reports = []
         self.decision = None
         self.ending = self.undecided = self.attempt_failed = False
@@ -292,7 +294,7 @@ class Runner:
                 self.hear_all()
         except self.endings as ending:
             note = self.cut_short(item, ending)
-            if isinstance(ending, pytest.exit.Exception):
+            if isinstance(ending, pytest.exit.Exception) and not self.gave_way:
                 has_exited, self.session.shouldstop = True, note
                 if ending.returncode == 0:
                     self.journal.keep_good_exit()
@@ -300,9 +302,9 @@ class Runner:
             self.tear_down_late(item)
         result = outcome.result_of(item, self.reports, self.places)
         collided = elsewhere.may_have_collided(self.reports) and self.context.slots > 1
-        if not note and elsewhere.judge(entry, self.reports, result):
+        if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
             self.leave()
-            return result, ""
+            return {**result, "outcome": "elsewhere"}, ""
         self.checks.sequence.took(entry["item"], _monotonic() - began)
         if not has_exited:
             self.checks.judge(entry, item, result, collided, _monotonic() - began)

@@ -1,0 +1,67 @@
+"""A fixture that cannot be set up here, because another runner has its copy."""
+
+import os
+
+import pytest
+
+SHOP = """
+import os, subprocess, pytest
+@pytest.fixture(scope="{scope}"{more})
+def shop(request):
+    if subprocess.call(["mkdir", "shop"]):
+        {refusal}
+    open("gate").read()
+def test_0(shop): pass
+def test_1(shop): pass
+"""
+
+
+def begin(keeper, slot, name):
+    runner = keeper.fork(slot, 2)
+    runner.until("want")
+    runner.give(name, others=True)
+    runner.channel.send("drained")
+    return runner
+
+
+def second_result(suite, keeper, refusal, scope="session", more=""):
+    """Of the second runner, whose setup fails while that of the first is still going on."""
+    root = suite(test_a=SHOP.format(scope=scope, more=more, refusal=f"open('refused', 'w').close(); {refusal}"))
+    for name in ("gate", "refused"):
+        os.mkfifo(root / name)
+    names = keeper.load()
+    first = begin(keeper, 0, names[0])
+    with open(root / "gate", "w"):
+        second = begin(keeper, 1, names[-1])
+        (root / "refused").read_text()
+    assert first.until("result")["outcome"] == "passed"
+    return second.until("result")
+
+
+@pytest.mark.parametrize("refusal", ["pytest.skip('in use')", "pytest.exit('in use')", "raise RuntimeError"])
+def test_session_fixture_works_in_another_runner(suite, keeper, refusal):
+    result = second_result(suite, keeper, refusal)
+    assert (result["outcome"], result.get("stop")) == ("elsewhere", None)
+
+
+def test_parameter_may_be_the_reason_of_a_skip(suite, keeper):
+    assert second_result(suite, keeper, "pytest.skip('no mysql')", more=", params=[1, 2]")["outcome"] == "skipped"
+
+
+def test_failed_command_may_be_a_collision(suite, keeper):
+    result = second_result(suite, keeper, "subprocess.check_call(['false'])", scope="module")
+    assert (result["outcome"], result["collided"]) == ("failed", True)
+
+
+@pytest.mark.parametrize(
+    ("scope", "body", "outcome"),
+    [
+        ("session", "pytest.skip('no database')", "skipped"),
+        ("module", "try: os.mkdir('.')\n    except OSError: pytest.skip('in use')", "elsewhere"),
+    ],
+)
+def test_fixture_that_no_runner_has(suite, keeper, scope, body, outcome):
+    suite(test_a=f"import os, pytest\n@pytest.fixture(scope='{scope}')\ndef shop():\n    {body}\ndef test_0(shop): pass\n")
+    names = keeper.load()
+    for slot in (0, 1):
+        assert begin(keeper, slot, names[0]).until("result")["outcome"] == outcome
