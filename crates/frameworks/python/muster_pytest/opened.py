@@ -17,6 +17,9 @@ SQLITE = b"SQLite format 3\0"
 # As the kernel writes it: of TCP the state, of a local socket a flag.
 LISTENING = "0A"
 ACCEPTS = 0x10000
+# Kinds of file locks that a forked process shares, and that it lacks.
+INHERITED_LOCKS = ("FLOCK", "OFDLCK")
+PROCESS_LOCKS = ("POSIX",)
 
 
 class Opened:
@@ -63,6 +66,14 @@ class Opened:
             if is_file and is_read_only(descriptor):
                 reopen(descriptor)
 
+    def locked(self, kinds: tuple[str, ...]) -> str:
+        """The name of a file on which the suite holds an exclusive lock of one of these kinds; empty if there is none."""
+        for descriptor in descriptors():
+            known = identity(descriptor)
+            if known is not None and known not in self.before and any(kind in kinds for kind in exclusive_locks(descriptor)):
+                return os.path.basename(os.readlink(f"/proc/self/fd/{descriptor}"))
+        return ""
+
     def listening(self) -> str:
         """What there can be only once: a port on which this process or a child of it listens."""
         known = {str(inode) for _, inode, _ in self.before}
@@ -104,6 +115,16 @@ def reopen(descriptor: int) -> None:
     os.lseek(own, position, os.SEEK_SET)
     os.dup2(own, descriptor, inheritable=os.get_inheritable(descriptor))
     os.close(own)
+
+
+def exclusive_locks(descriptor: int) -> list[str]:
+    """Their kinds, from lines such as `lock: 1: POSIX ADVISORY WRITE 4711 fe:00:12 0 EOF`."""
+    try:
+        with open(f"/proc/self/fdinfo/{descriptor}", encoding="ascii", errors="replace") as lines:
+            rows = [line.split() for line in lines if line.startswith("lock:")]
+    except OSError:
+        return []
+    return [row[2] for row in rows if row[4:5] == ["WRITE"]]
 
 
 def shared_memory() -> set[bytes]:

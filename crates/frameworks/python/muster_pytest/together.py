@@ -7,7 +7,7 @@ import signal
 
 import pytest
 
-from muster_pytest import anew, child, forking, gathering, loops, order, records
+from muster_pytest import anew, child, forking, gathering, loops, opened, order, records
 
 # Options of any plugin, or of the suite itself, by which expected results are written anew.
 REWRITES = re.compile(r"(^|_)(update|regen|regenerate|rewrite|overwrite|bless)(_|$)")
@@ -36,6 +36,7 @@ def reason(session: pytest.Session) -> str:
         or loops.wrapping(session.config)
         or gathering.reason(session)
         or records.reason(session.items)
+        or of_locks(session)
         or of_process(session)
     )
 
@@ -95,6 +96,17 @@ def of_order(items: list[pytest.Item]) -> str:
 def of_timer() -> str:
     """A forked process inherits no timer."""
     return "the suite has set an alarm for the whole session" if signal.getitimer(signal.ITIMER_REAL)[0] else ""
+
+
+def of_locks(session: pytest.Session) -> str:
+    """A process that loads the suite again would wait for the lock for ever."""
+    muster = session.config.pluginmanager.get_plugin("muster")
+    if muster is None:
+        return ""
+    name = muster.watch.opened.locked(opened.PROCESS_LOCKS)
+    if not name and forking.reason_against(muster.watch):
+        name = muster.watch.opened.locked(opened.INHERITED_LOCKS)
+    return f"the suite locks {name} while it is loaded, which only one process can" if name else ""
 
 
 def of_process(session: pytest.Session) -> str:

@@ -231,6 +231,7 @@ def test_a_test_that_is_marked_to_run_after_all_others(reason):
 
 
 THREAD = "import threading, time\nthreading.Thread(target=time.sleep, args=(60,), daemon=True).start()\n"
+LOCK = "import fcntl\nkept = open('taken', 'w+')\nfcntl.{}(kept, fcntl.LOCK_{})\n"
 
 
 @pytest.mark.parametrize(
@@ -238,6 +239,10 @@ THREAD = "import threading, time\nthreading.Thread(target=time.sleep, args=(60,)
     [
         ("", THREAD),
         ("listens on port", "import socket\nkept = socket.create_server(('127.0.0.1', 0))\n"),
+        ("locks taken", LOCK.format("lockf", "EX")),
+        ("locks taken", THREAD + LOCK.format("flock", "EX")),
+        ("", LOCK.format("flock", "EX")),
+        ("", THREAD + LOCK.format("lockf", "SH")),
         ("ends", THREAD + "def pytest_sessionstart(): pass\ndef pytest_sessionfinish(): pass\n"),
         ("", "def pytest_sessionstart(): pass\ndef pytest_sessionfinish(): pass\n"),
     ],
