@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pickle
+import sys
 import zlib
 from collections import deque
 from pathlib import Path
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
     import pytest
 
     from muster_pytest.environment import Context
+    from muster_pytest.listing import Listing
 
 FILE = "handover"
 
@@ -55,6 +57,15 @@ class Given:
         self.workerinput = {**own, **child.identity(config, context)}
         if found.get("basetemp"):
             context.basetemp = Path(found["basetemp"])
+
+    def tell_missing(self, listing: Listing) -> bool:
+        """Prints why this process lacks tests that the template has. True if it does."""
+        tests, known = self.rename(listing.tests), set(self.names)
+        missing = next((name for name in self.names if name not in tests), None)
+        if missing is not None:
+            errors = [problem["text"] for problem in listing.problems() if problem["item"] not in known]
+            print(f"muster: {missing} is missing there", *errors, sep="\n", file=sys.__stderr__, flush=True)
+        return missing is not None
 
     def rename(self, tests: dict[str, pytest.Item]) -> dict[str, pytest.Item]:
         """Tests by the names that they have in the list. Where parameters are made anew in each process, such as random

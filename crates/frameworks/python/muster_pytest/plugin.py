@@ -12,9 +12,11 @@ from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, terminal, together, wire, written
 from muster_pytest.ahead import Helpers
 from muster_pytest.listing import Listener, Listing
+from muster_pytest.replay import journals
 from muster_pytest.rewritten import Cache
 from muster_pytest.runner import Runner
 from muster_pytest.template import Template, gone
+from muster_pytest.whole import WholeSession
 
 
 class Plugin:
@@ -190,6 +192,9 @@ class Plugin:
         self.listing.name_tests(session.items, going_on)
         if role == "report":
             return None if failed else self.join(session)
+        # Once tests have run, the template cannot take over, and this runner runs those that it has.
+        if role == "runner" and (failed or not journals(self.context.directory)) and self.given.tell_missing(self.listing):
+            return True
         if not failed and role != "runner":
             self.listing.one_process = looped or together.reason(session)
             # One slot is exactly pytest, and a single test needs no more.
@@ -272,7 +277,11 @@ class Plugin:
             handover.leave(session.config, self.context, [*self.listing.tests])
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
         self.template.finished = self.loops.reports if looped else None
-        return self.template.serve(why, self.whole, self.watch.opened)
+        runner = self.template.serve(why, self.whole, self.watch.opened)
+        if isinstance(runner, WholeSession) and not self.whole:
+            # No other process could load the suite.
+            self.whole, session.config.option.dist = True, "no"
+        return runner
 
     def become_runner(self, session):
         config, context = session.config, self.context

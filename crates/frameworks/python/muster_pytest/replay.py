@@ -49,13 +49,13 @@ def of_runner(config: pytest.Config, file: IO[bytes], load: Callable[[bytes], Re
 
 
 def journals(directory: str) -> list[str]:
-    return [name for name in sorted(os.listdir(directory)) if name.endswith(journal.SUFFIX)]
+    return [name for name in sorted(os.listdir(directory)) if name.endswith(journal.SUFFIX)] if directory else []
 
 
 def records(config: pytest.Config, directory: str) -> tuple[list[Record], list[str]]:
     """Of all runners, in the order of their times; and the tests whose runners died."""
     found: list[Record] = []
-    for name in journals(directory) if directory else ():
+    for name in journals(directory):
         with open(os.path.join(directory, name), "rb") as file, garbage.paused():
             found += of_runner(config, file, pickle.loads)
     found.sort(key=lambda record: record["at"])

@@ -76,7 +76,7 @@ impl Keeper {
         let run = start.task.unwrap_or_default().run;
         let whole = match self.template_of(now, run) {
             Ok(Some(template)) => match &template.stage {
-                Stage::Ready { .. } if !template.ending => template.is_whole(),
+                Stage::Ready { .. } if template.takes_runners() => template.is_whole(),
                 Stage::Failed { why } => return Use::Never(why.clone()),
                 Stage::Loading | Stage::Ready { .. } | Stage::Lost | Stage::Over { .. } => return Use::Waits,
             },

@@ -98,8 +98,11 @@ impl Keeper {
         }
         let is_whole = self.runners.templates.get(&runner.run_id).is_some_and(|template| template.id == runner.id);
         let in_order = runner.stopping && ((code, signal) == (0, 0) || is_whole);
+        let has_exited = signal == 0 && process.cause() == StopCause::Unspecified;
         if process.is_forsaken() || (in_flight.is_empty() && in_order) {
             // The worker is dead, so the end is not recorded, or there is nothing to report.
+        } else if has_exited && self.note_failed_load(&runner, &how) {
+            // Another process runs its tests.
         } else if in_flight.is_empty() && runner.companion_ms.is_none() {
             self.ended_between_tests(&runner, code, &how);
         }
@@ -131,6 +134,7 @@ impl Keeper {
         if is_whole {
             return self.whole_over(&run_id, process, stopped);
         }
+        self.fall_back_to_template(&run_id);
         self.finish_template(now, &run_id);
         Ok(())
     }

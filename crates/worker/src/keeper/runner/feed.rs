@@ -286,6 +286,7 @@ impl Keeper {
             isolated: alone.is_some(),
             fed: Default::default(),
             current: Vec::new(),
+            has_loaded: false,
             wants: false,
             takes: 1,
             holds_since_ms: None,

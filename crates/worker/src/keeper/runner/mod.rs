@@ -17,6 +17,7 @@ mod order;
 mod pick;
 mod process;
 mod recall;
+mod second_load;
 mod stretch;
 mod suite;
 mod suspects;

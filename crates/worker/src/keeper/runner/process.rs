@@ -10,6 +10,7 @@ use muster_proto::v1::Start;
 use super::super::attempt::Attempt;
 use super::super::spawn::Context;
 use super::order::CatchUp;
+use super::second_load::SecondLoad;
 use crate::limits::GROUP_WAIT_MS_MAX;
 
 /// Bit that marks the tokens of templates and runners. No lease has it.
@@ -61,6 +62,7 @@ pub(crate) struct Template {
     pub(super) runners_exit_code: i32,
     /// Exit code and signal of an earlier template of the run that was lost with its reports.
     pub(super) lost: Option<(i32, u32)>,
+    pub(super) second_load: SecondLoad,
 }
 
 impl Template {
@@ -99,6 +101,8 @@ pub(crate) struct Runner {
     pub(super) fed: VecDeque<Start>,
     /// Tests in flight. There is more than one only if the program runs several tests of a batch in parallel.
     pub(super) current: Vec<Current>,
+    /// True once the runner has asked for tests.
+    pub(super) has_loaded: bool,
     /// True if the runner has asked for tests and got no answer yet.
     pub(super) wants: bool,
     /// Number of tests that the runner has asked for at once.

@@ -248,7 +248,9 @@ impl Keeper {
         let why = match self.template_of(now, run) {
             Ok(Some(template)) => match &template.stage {
                 // A template that runs the tests itself may still exist after it was told to end.
-                Stage::Ready { .. } => return !template.ending && (!template.is_whole() || template.process.is_some()),
+                Stage::Ready { .. } => {
+                    return template.takes_runners() && (!template.is_whole() || template.process.is_some());
+                }
                 Stage::Loading | Stage::Lost | Stage::Over { .. } => return false,
                 Stage::Failed { why } => why.clone(),
             },

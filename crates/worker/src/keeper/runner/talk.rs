@@ -139,6 +139,7 @@ impl Keeper {
     }
 
     fn runner_wants(&mut self, slot: usize, now: Now, items: u32, ordered: Ordered) {
+        self.note_loaded(slot);
         let slot = &mut self.slots[slot];
         let Some(runner) = &mut slot.runner else { return };
         if runner.stopping {

@@ -66,6 +66,7 @@ impl Keeper {
             printed_before_end: 0,
             runners_exit_code: 0,
             lost: None,
+            second_load: Default::default(),
         };
         let spec = run.runner.clone().unwrap_or_default();
         if !spec.programs.is_empty() {
@@ -197,6 +198,7 @@ impl Keeper {
         if !template.ending {
             template.ending = true;
             template.printed_before_end = std::fs::metadata(&template.output_path).map_or(0, |file| file.len());
+            template.explain_second_load();
         }
         let id = template.id;
         let ended = match template.stage {
@@ -253,7 +255,7 @@ impl Keeper {
         }
     }
 
-    fn has_runners(&self, run_id: &str) -> bool {
+    pub(super) fn has_runners(&self, run_id: &str) -> bool {
         self.slots.iter().filter_map(|slot| slot.runner.as_ref()).any(|runner| runner.run_id == run_id)
     }
 

@@ -1,0 +1,80 @@
+//! Suites that cannot be loaded a second time while their template lives, because loading creates a table or a directory.
+//! Their tests run in a process that has loaded them.
+
+use std::io::Write;
+
+use muster_frameworks::pytest;
+
+use super::super::complain;
+use super::super::state::Keeper;
+use super::process::{Origin, Runner, Stage, Template};
+use super::templates::printed_to;
+
+/// How it went for the runners that load the suite themselves.
+#[derive(Default)]
+pub(super) struct SecondLoad {
+    has_worked: bool,
+    /// Why the first one has failed.
+    error: Option<String>,
+}
+
+impl Template {
+    /// Returns true if a runner could not load the suite, and the others are still trying.
+    fn waits_for_loads(&self) -> bool {
+        let SecondLoad { has_worked, error } = &self.second_load;
+        error.is_some() && !has_worked && self.stage == Stage::Ready { runners: Origin::Spawned }
+    }
+
+    /// Returns true if a ready template may get another runner.
+    pub(super) fn takes_runners(&self) -> bool {
+        !self.ending && !self.waits_for_loads()
+    }
+
+    /// Adds the reason for the single process to the output of the template's end.
+    pub(super) fn explain_second_load(&self) {
+        let Some(error) = &self.second_load.error else { return };
+        let line =
+            format!("muster: tests stayed in one process, because another one could not load the suite: {error}");
+        if printed_to(&self.output_path).and_then(|mut output| writeln!(output, "{line}")).is_err() {
+            complain(&line);
+        }
+    }
+}
+
+impl Keeper {
+    /// Notes that the runner of this slot has loaded the suite.
+    pub(super) fn note_loaded(&mut self, slot: usize) {
+        let Some(runner) = self.slots[slot].runner.as_mut().filter(|runner| !runner.has_loaded) else { return };
+        runner.has_loaded = true;
+        if let Some(template) = self.runners.templates.get_mut(&runner.run_id) {
+            template.second_load.has_worked = true;
+        }
+    }
+
+    /// Handles a runner that has exited by itself. Returns true if it could not load a suite that its template has loaded.
+    pub(super) fn note_failed_load(&mut self, runner: &Runner, how: &str) -> bool {
+        let is_spawning = |template: &&mut Template| {
+            template.stage == Stage::Ready { runners: Origin::Spawned } && template.process.is_some()
+        };
+        let template = self.runners.templates.get_mut(&runner.run_id).filter(is_spawning);
+        let Some(template) = template.filter(|_| !runner.has_loaded) else { return false };
+        // If the output cannot be read, the message only lacks this detail.
+        let error = pytest::load_error(&runner.stdio_path).ok().flatten().unwrap_or_else(|| how.to_owned());
+        template.second_load.error.get_or_insert_with(|| error.clone());
+        if template.second_load.has_worked {
+            // The template cannot take over any more: it would lose the reports of the other runners.
+            self.runner_died_idle(&runner.run_id, &error);
+        }
+        self.runners.suites.needs_one_runner(runner.run);
+        true
+    }
+
+    /// Lets the template run the tests itself if none of its runners could load the suite.
+    pub(super) fn fall_back_to_template(&mut self, run_id: &str) {
+        let is_alone = !self.has_runners(run_id);
+        if let Some(template) = self.runners.templates.get_mut(run_id).filter(|at| is_alone && at.waits_for_loads()) {
+            template.stage = Stage::Ready { runners: Origin::Template };
+            self.suite_is_loaded(run_id);
+        }
+    }
+}
