@@ -334,13 +334,6 @@ fn long_failure_output_is_shown_whole() {
 }
 
 #[test]
-fn no_fork_loads_suite_in_each_slot() {
-    let Some(suite) = Suite::new(&[("test_ends.py", ENDS)]) else { return };
-    let done = suite.muster(&["--no-fork", "--slots", "2"]).exits(1);
-    done.says("9 selected = 6 passed + 1 skipped + 2 failed");
-}
-
-#[test]
 fn rewritten_modules_are_kept_with_the_data() {
     let Some(suite) = Suite::new(&[("test_a.py", "def test_a(): assert 1 + 1 == 3")]) else { return };
     let run = || suite.muster(&["--slots", "2", "--env", "PYTHONDONTWRITEBYTECODE=1"]).exits(1).says("(1 + 1) == 3");

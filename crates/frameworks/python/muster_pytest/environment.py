@@ -23,6 +23,7 @@ PRIVATE = (
     "MUSTER_RUNNER_STDIO",
     "MUSTER_COLLECT_SOCKET",
     "MUSTER_ONE_PROCESS",
+    "MUSTER_NO_FORK",
     "MUSTER_TEST_MS",
     "MUSTER_LIST_SHAPE",
     "MUSTER_BUNDLE",
@@ -61,6 +62,7 @@ class Context:
         # No other process will run tests of the suite.
         self.one_slot = given.get("MUSTER_SLOTS") == "1" and self.only_worker
         self.alone = self.one_slot or bool(given.get("MUSTER_ONE_PROCESS"))
+        self.no_fork = bool(given.get("MUSTER_NO_FORK"))
         # How long all tests took together in the last run; 0 if that is not known.
         self.test_s = int(given.get("MUSTER_TEST_MS") or 0) / 1000
         self.list_shape = given.get("MUSTER_LIST_SHAPE", "")

@@ -28,6 +28,8 @@ class Plugin:
         self.wishes = options.Wishes()
         self.listener = Listener(context.collect)
         self.watch = environment.Watch()
+        if context.no_fork:
+            self.watch.against = "--no-fork was given"
         self.began = forking.monotonic()
         self.seeded = forking.Seeded()
         self.loading = garbage.Loading()

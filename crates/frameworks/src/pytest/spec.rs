@@ -22,6 +22,8 @@ const ONLY_WORKER: &str = "MUSTER_ONLY_WORKER";
 const FAILURES_MAX: &str = "MUSTER_FAILURES_MAX";
 /// Variable that makes the process that loads the suite also run all of it.
 const ONE_PROCESS: &str = "MUSTER_ONE_PROCESS";
+/// Variable that makes each runner load the suite itself.
+const NO_FORK: &str = "MUSTER_NO_FORK";
 /// Variable for [`expect_shape`].
 const LIST_SHAPE: &str = "MUSTER_LIST_SHAPE";
 
@@ -67,6 +69,9 @@ pub fn runner_spec(python: &Path, suite: &Suite, fork: bool) -> RunnerSpec {
     }
     if let Some(most) = suite.failures_max {
         add(FAILURES_MAX, most.to_string());
+    }
+    if !fork {
+        add(NO_FORK, "1".to_owned());
     }
     RunnerSpec { plugin: PLUGIN.to_owned(), argv, env, fork, ..RunnerSpec::default() }
 }

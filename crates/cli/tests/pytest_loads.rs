@@ -1,0 +1,99 @@
+//! pytest suites that each slot loads by itself, and those that cannot be loaded twice.
+
+mod support;
+
+use support::suite::Suite;
+
+const TESTS: &str = "\
+import pytest
+
+@pytest.mark.parametrize('n', range(12))
+def test_each(n): assert n != 7
+";
+const COUNTS: &str = "12 selected = 11 passed + 1 failed";
+const THREAD: &str = "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n";
+const ONE_PROCESS: &str = "tests stayed in one process, because another one could not load the suite";
+
+#[test]
+fn no_fork_runs_tests_where_they_were_loaded() {
+    // `os.getpid()` alone would keep muster from forking.
+    let tests = "\
+import os, pytest
+LOADER = os.readlink('/proc/self')
+
+@pytest.mark.parametrize('n', range(8))
+def test_each(n): assert os.readlink('/proc/self') == LOADER and 'MUSTER_NO_FORK' not in os.environ
+";
+    for (options, code) in [(&["--no-fork"][..], 0), (&[], 1)] {
+        let Some(suite) = Suite::new(&[("test_a.py", tests)]) else { return };
+        suite.muster(&[&["--slots", "2"], options].concat()).exits(code).does_not_say("by itself");
+    }
+}
+
+#[test]
+fn table_made_while_loading_is_made_once() {
+    let conftest = "\
+import sqlite3
+database = sqlite3.connect('shop.db')
+database.execute('create table orders(id)')
+";
+    for slots in ["2", "8"] {
+        let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", TESTS)]) else { return };
+        let done = suite.muster(&["--slots", slots]).exits(1).says(COUNTS).does_not_say("RETRY");
+        done.says(ONE_PROCESS).says("table orders already exists");
+    }
+}
+
+#[test]
+fn module_that_loads_once_keeps_its_reports() {
+    let module = "import os\nos.mkdir('work')\ndef test_a(): pass\ndef test_b(): pass\n";
+    let conftest = "\
+def pytest_terminal_summary(terminalreporter):
+    terminalreporter.line(f'pytest saw {len(terminalreporter.stats[\"passed\"])} pass')
+";
+    for option in ["-q", "--continue-on-collection-errors"] {
+        let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", module)]) else { return };
+        let done = suite.muster(&["--slots", "2", "--no-fork", "--", option]).exits(0).says("2 selected = 2 passed");
+        done.says(ONE_PROCESS).says("FileExistsError").says("pytest saw 2 pass");
+    }
+}
+
+#[test]
+fn tests_that_a_second_load_lacks_still_run() {
+    let module = "\
+import os, pytest
+if os.path.exists('work'): pytest.skip('in use', allow_module_level=True)
+os.mkdir('work')
+def test_a(): pass
+def test_b(): pass
+";
+    let Some(suite) = Suite::new(&[("test_a.py", module)]) else { return };
+    let done = suite.muster(&["--slots", "2", "--no-fork"]).exits(0).says("2 selected = 2 passed");
+    done.says(ONE_PROCESS).says("test_a.py::test_a is missing there");
+}
+
+#[test]
+fn one_runner_that_loads_the_suite_is_enough() {
+    // The first runner waits for the second, so that both try.
+    let conftest = "\
+import os, pytest
+if 'PYTEST_XDIST_WORKER' in os.environ:
+    try: os.mkdir('taken')
+    except FileExistsError:
+        open('gate', 'w').close()
+        raise
+    open('gate').read()
+";
+    let tests = TESTS.replace("n != 7", "n >= 0");
+    let files = [("conftest.py", conftest), ("test_a.py", &tests), ("test_b.py", &tests)];
+    let Some(suite) = Suite::new(&files) else { return };
+    suite.sandbox.fifo("gate");
+    suite.muster(&["--slots", "2"]).exits(0).says("24 selected = 24 passed");
+}
+
+#[test]
+fn lock_taken_while_loading_holds_nobody_up() {
+    let conftest = format!("{THREAD}import fcntl\nkept = open('lock', 'w')\nfcntl.flock(kept, fcntl.LOCK_EX)\n");
+    let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", TESTS)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(1).says(COUNTS).says("the suite locks lock while it is loaded");
+}
