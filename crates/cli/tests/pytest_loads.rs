@@ -59,6 +59,15 @@ def pytest_terminal_summary(terminalreporter):
 }
 
 #[test]
+fn failed_load_leaves_the_first_one_intact() {
+    let conftest = "import atexit, os\natexit.register(os.rmdir, 'work')\nos.mkdir('work')\n";
+    let tests = "import os\ndef test_a(): assert os.path.isdir('work')\ndef test_b(): pass\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "2", "--no-fork"]).exits(0).says("2 selected = 2 passed");
+    assert!(!suite.sandbox.path("work").exists());
+}
+
+#[test]
 fn tests_that_a_second_load_lacks_still_run() {
     let module = "\
 import os, pytest

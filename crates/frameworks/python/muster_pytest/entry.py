@@ -61,9 +61,10 @@ def run(arguments):
     elif not plugin.listener.done:
         failed = {"type": "failed", "exit_code": code, "message": why(plugin, code, arguments)}
         plugin.listener.finish({**failed, "exited": True} if plugin.has_exited else failed)
-    if context.role == "runner":
-        code = wire.BROKEN
     capture.flush()
+    if context.role == "runner":
+        # It could not load the suite. Its exit handlers might remove what belongs to the template.
+        _exit(wire.BROKEN)
     threads = processes.threads_left(plugin.runner) if plugin.whole else []
     if threads:
         processes.tell(threads)
