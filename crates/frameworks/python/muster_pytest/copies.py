@@ -1,25 +1,29 @@
-"""Whether another runner has its own copy of a session fixture that cannot be set up here.
+"""Each runner makes its own copy of a session fixture. Finds out whether a failure may come from another runner's copy.
 
-Runners tell each other by empty files, because a fixture may count or close descriptors.
+Runners tell each other by empty files, because a fixture may count or close descriptors. If those cannot be written, a failure is
+only checked like any other.
 """
 
 from __future__ import annotations
 
 import contextlib
+import io
 import os
+import resource
 import select
 import zlib
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import limits
+from muster_pytest import gathering, limits
 
 if TYPE_CHECKING:
     import pytest
 
 # Tests may replace these.
 _open, _close, _rename, _unlink, _listdir, _access = os.open, os.close, os.rename, os.unlink, os.listdir, os.access
-_getpid, _poll = os.getpid, select.poll
+_getpid, _poll, _usage, _FileIO = os.getpid, select.poll, resource.getrusage, io.FileIO
 POLL_MS = 20
+MADE = ".made"
 
 
 def is_same_everywhere(fixture: pytest.FixtureDef[object], item: Any) -> bool:
@@ -31,35 +35,57 @@ def is_same_everywhere(fixture: pytest.FixtureDef[object], item: Any) -> bool:
     return not any(each.scope == "session" for name in parameters for each in definitions.get(name, ()))
 
 
+def outside_contacts() -> set[object]:
+    """Grows when this process runs a command, starts a server, or keeps a connection or a file open."""
+    contacts: set[object] = {_usage(resource.RUSAGE_CHILDREN).ru_minflt}
+    with contextlib.suppress(OSError):
+        contacts.update(_listdir("/proc/self/fd"))
+        with _FileIO("/proc/thread-self/children") as children:
+            contacts.update(children.readall().split())
+    return contacts
+
+
 class Copy:
-    """One setup in this runner. If its files cannot be written, a failure is only checked like any other."""
+    """One setup in this runner."""
 
     def __init__(self, directory: str, fixture: pytest.FixtureDef[object]) -> None:
         file = getattr(getattr(fixture.func, "__code__", None), "co_filename", "")
-        self.directory = directory
-        self.prefix = f"fixture-{zlib.crc32(os.fsencode(f'{file}::{fixture.argname}')):08x}-"
-        self.begun, self.made = (f"{directory}/{self.prefix}{end}" for end in (_getpid(), "made"))
+        self.directory, self.name = directory, fixture.argname
+        self.prefix = f"fixture-{zlib.crc32(os.fsencode(f'{file}::{self.name}')):08x}-"
+        self.path = f"{directory}/{self.prefix}{_getpid()}"
+        # Plugins keep their workers apart, and so does a fixture that asks for its worker.
+        self.may_be_shared = gathering.is_own(fixture.func) and "worker_id" not in fixture.argnames
+        self.contacts = outside_contacts() if self.may_be_shared else set()
         with contextlib.suppress(OSError):
-            _close(_open(self.begun, os.O_WRONLY | os.O_CREAT, 0o600))
+            _close(_open(self.path, os.O_WRONLY | os.O_CREAT, 0o600))
 
     def end(self, is_made: bool) -> None:
+        self.may_be_shared = self.may_be_shared and is_made and not self.contacts.issuperset(outside_contacts())
         with contextlib.suppress(OSError):
             if is_made:
-                _rename(self.begun, self.made)
+                _rename(self.path, self.path + MADE)
             else:
-                _unlink(self.begun)
+                _unlink(self.path)
+
+    def others(self) -> list[str]:
+        """The process ids of the other runners that have begun it, with MADE if that has worked."""
+        try:
+            ends = [name.removeprefix(self.prefix) for name in _listdir(self.directory) if name.startswith(self.prefix)]
+        except OSError:
+            return []
+        return [end for end in ends if end.removesuffix(MADE) != str(_getpid())]
 
     def is_made_elsewhere(self) -> bool:
         """Waits for the runners that are still setting it up."""
         for _ in range(limits.COPY_WAIT_MS // POLL_MS):
-            if _access(self.made, os.F_OK) or not self.is_being_made():
+            if not any(_access(f"/proc/{end}", os.F_OK) for end in self.others()) or self.has_been_made():
                 break
             _poll().poll(POLL_MS)
-        return _access(self.made, os.F_OK)
+        return self.has_been_made()
 
-    def is_being_made(self) -> bool:
-        try:
-            ends = [name.removeprefix(self.prefix) for name in _listdir(self.directory) if name.startswith(self.prefix)]
-        except OSError:
-            return False
-        return any(_access(f"/proc/{pid}", os.F_OK) for pid in ends)
+    def has_been_made(self) -> bool:
+        return any(end.endswith(MADE) for end in self.others())
+
+    def may_disturb(self, item: pytest.Item) -> bool:
+        """Whether the test may have met the server or the database of another copy."""
+        return self.may_be_shared and self.name in getattr(item, "fixturenames", ()) and bool(self.others())

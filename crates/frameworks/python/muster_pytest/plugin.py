@@ -322,6 +322,7 @@ class Plugin:
             runner.setups.add(_monotonic() - began, fixturedef)
         if copy is not None:
             copy.end(is_made=raised is None)
+            runner.copies.append(copy)
         if raised is not None and runner.has_others and runner.item is not None:
             runner.gave_way |= elsewhere.is_skip_for_taken(raised[1]) or (copy is not None and copy.is_made_elsewhere())
 

@@ -86,6 +86,7 @@ class Runner:
         self.has_others = False
         # The setup of a shared fixture has shown that.
         self.gave_way = False
+        self.copies = []
         self.reports = []
         # Its start was sent, and the keeper may still recall it.
         self.announced = False
@@ -305,6 +306,7 @@ class Runner:
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
             self.leave()
             return {**result, "outcome": "elsewhere"}, ""
+        collided = collided or (result["outcome"] == "failed" and any(copy.may_disturb(item) for copy in self.copies))
         self.checks.sequence.took(entry["item"], _monotonic() - began)
         if not has_exited:
             self.checks.judge(entry, item, result, collided, _monotonic() - began)

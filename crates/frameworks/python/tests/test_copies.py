@@ -65,3 +65,28 @@ def test_fixture_that_no_runner_has(suite, keeper, scope, body, outcome):
     names = keeper.load()
     for slot in (0, 1):
         assert begin(keeper, slot, names[0]).until("result")["outcome"] == outcome
+
+
+@pytest.mark.parametrize(
+    ("asks", "value", "is_checked_alone"),
+    [
+        ("", "subprocess.call(['true'])", True),
+        ("", "subprocess.Popen(['true'])", True),
+        ("", "sqlite3.connect('shop.db')", True),
+        ("worker_id", "sqlite3.connect(worker_id)", False),
+        ("", "{'in': 'memory'}", False),
+    ],
+)
+def test_failure_beside_another_copy(suite, keeper, asks, value, is_checked_alone):
+    suite(
+        test_a=f"""
+        import sqlite3, subprocess, pytest
+        @pytest.fixture(scope="session")
+        def shop({asks}): return {value}
+        def test_0(shop): assert False
+        def test_1(shop): assert False
+        """
+    )
+    names = keeper.load()
+    results = [begin(keeper, slot, name).until("result") for slot, name in enumerate(names)]
+    assert [bool(result.get("collided")) for result in results] == [False, is_checked_alone]
