@@ -89,6 +89,8 @@ fn run_to_the_gate(suite: &Suite, options: &[&str]) -> Running {
     suite.sandbox.fifo("gate");
     let muster = suite.start("run", options);
     until(|| suite.sandbox.path("pid").exists(), || muster.stdout() + &muster.stderr());
+    // Tests begin before the list is known to be complete, and until then `attach` waits for more.
+    until(|| suite.sandbox.json("runs --output json")[0]["sealed"] == true, || muster.stdout());
     muster
 }
 
