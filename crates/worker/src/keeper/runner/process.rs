@@ -10,7 +10,6 @@ use muster_proto::v1::Start;
 use super::super::attempt::Attempt;
 use super::super::spawn::Context;
 use super::order::CatchUp;
-use super::second_load::SecondLoad;
 use crate::limits::GROUP_WAIT_MS_MAX;
 
 /// Bit that marks the tokens of templates and runners. No lease has it.
@@ -63,6 +62,15 @@ pub(crate) struct Template {
     /// Exit code and signal of an earlier template of the run that was lost with its reports.
     pub(super) lost: Option<(i32, u32)>,
     pub(super) second_load: SecondLoad,
+}
+
+/// Outcome of the runners that load the suite themselves.
+#[derive(Default)]
+pub(super) struct SecondLoad {
+    /// True if one of them has loaded it.
+    pub(super) has_worked: bool,
+    /// Error of the first one that could not.
+    pub(super) error: Option<String>,
 }
 
 impl Template {

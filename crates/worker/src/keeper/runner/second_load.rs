@@ -7,16 +7,8 @@ use muster_frameworks::pytest;
 
 use super::super::complain;
 use super::super::state::Keeper;
-use super::process::{Origin, Runner, Stage, Template};
+use super::process::{Origin, Runner, SecondLoad, Stage, Template};
 use super::templates::printed_to;
-
-/// How it went for the runners that load the suite themselves.
-#[derive(Default)]
-pub(super) struct SecondLoad {
-    has_worked: bool,
-    /// Why the first one has failed.
-    error: Option<String>,
-}
 
 impl Template {
     /// Returns true if a runner could not load the suite, and the others are still trying.
