@@ -30,6 +30,15 @@ fn file_of(spool: &Path) -> PathBuf {
     spool.with_extension("cgroup")
 }
 
+/// Returns the path in this file. It is empty if the keeper was killed, or the disk was full, before the group existed.
+fn recorded(file: &Path) -> io::Result<Option<PathBuf>> {
+    let path = match fs::read(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        path => path?,
+    };
+    Ok((!path.is_empty()).then(|| PathBuf::from(std::ffi::OsString::from_vec(path))))
+}
+
 /// The kernel answers `ENODEV` if the group is removed during the call, or after its file was opened.
 fn is_gone(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(libc::ENODEV)
@@ -70,10 +79,7 @@ pub(crate) fn enter(spool: &Path, cookie: u64) -> Result<(), NoGroup> {
 /// next process that handles the spool removes it.
 pub(crate) fn leave(spool: &Path) -> io::Result<()> {
     let file = file_of(spool);
-    let group = match fs::read(&file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        path => PathBuf::from(std::ffi::OsString::from_vec(path?)),
-    };
+    let Some(group) = recorded(&file)? else { return Ok(()) };
     let members = group.with_file_name("cgroup.procs");
     fs::write(&members, std::process::id().to_string())?;
     if fs::remove_dir(&group).is_ok() { fs::remove_file(&file) } else { Ok(()) }
@@ -118,10 +124,7 @@ fn own_group(mountinfo: &str, own: &str) -> Option<PathBuf> {
 /// The group exists and cannot be emptied or removed.
 pub(crate) fn kill(spool: &Path, cookie: u64, keeper: Option<u32>, wait: Duration) -> io::Result<u32> {
     let file = file_of(spool);
-    let group = match fs::read(&file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
-        path => PathBuf::from(std::ffi::OsString::from_vec(path?)),
-    };
+    let Some(group) = recorded(&file)? else { return Ok(0) };
     let is_ours = group.file_name().is_some_and(|name| name.as_bytes() == format!("{NAME}{cookie:016x}").as_bytes());
     if !is_ours {
         return Err(io::Error::other(format!(
@@ -199,6 +202,14 @@ mod tests {
         fs::write(file_of(&spool), victim.as_os_str().as_bytes()).expect("written");
         kill(&spool, 7, None, Duration::ZERO).expect_err("not ours");
         assert!(victim.exists());
+    }
+
+    #[test]
+    fn keeper_killed_while_it_notes_its_group() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let spool = dir.path().join("1.spool");
+        fs::write(file_of(&spool), "").expect("written");
+        assert_eq!(kill(&spool, 7, None, Duration::ZERO).expect("there is no group yet"), 0);
     }
 
     /// Every keeper on the machine removes empty groups when it starts, at any moment.
