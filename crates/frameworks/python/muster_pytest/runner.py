@@ -84,8 +84,9 @@ class Runner:
         self.item = None
         # Another runner may have what cannot be had here.
         self.has_others = False
-        # The setup of a shared fixture has shown that.
+        # The test in flight must move to the runner that has its fixture.
         self.gave_way = False
+        # The session fixtures that this runner has tried to set up.
         self.copies = []
         self.reports = []
         # Its start was sent, and the keeper may still recall it.

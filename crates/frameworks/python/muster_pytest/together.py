@@ -99,7 +99,7 @@ def of_timer() -> str:
 
 
 def of_locks(session: pytest.Session) -> str:
-    """A process that loads the suite again would wait for the lock for ever."""
+    """A forked process lacks a POSIX lock. One that loads the suite again would wait for any lock for ever."""
     muster = session.config.pluginmanager.get_plugin("muster")
     if muster is None:
         return ""

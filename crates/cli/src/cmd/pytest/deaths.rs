@@ -1,4 +1,4 @@
-//! Without a cluster, what a process of pytest has collected for its end dies with it: coverage, and the data of plugins.
+//! Warns that a local run has lost coverage or the data of plugins, because a pytest process died.
 
 use muster_proto::v1::{AttemptReport, Outcome, TaskRow};
 
@@ -6,7 +6,7 @@ use super::loaded::Trouble;
 use crate::exit_code::{FAILED, INCOMPLETE};
 use crate::report::{Event, Reports};
 
-/// What the attempts of a run show of the processes that ran them.
+/// Records which processes died during a run.
 #[derive(Debug, Default)]
 pub(crate) struct Deaths {
     /// A test has ended its process, or was stopped with it.

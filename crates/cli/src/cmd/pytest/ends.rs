@@ -88,7 +88,7 @@ impl SessionEnds {
         }
     }
 
-    /// Adds to the troubles of a run without a cluster that processes were killed, if so.
+    /// For a local run: warns if processes were killed, and makes a failed end incomplete.
     pub(crate) fn explain(&self, troubles: &mut [Trouble], reports: &mut Reports) {
         self.deaths.explain(troubles, self.must_be_known, reports);
     }
