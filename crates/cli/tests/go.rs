@@ -301,6 +301,18 @@ fn selection_is_that_of_go_test() {
 }
 
 #[test]
+fn tests_get_their_own_flags() {
+    let tests = "var update, db, rounds = flag.Bool(\"update\", false, \"\"), flag.String(\"db\", \"\", \"\"), 0\n\
+                 func TestMain(m *testing.M) { if m.Run() != 0 || rounds != 2 { os.Exit(1) } }\n\
+                 func TestA(t *testing.T) { rounds++; if !*update || *db != \"pg\" { t.Fail() } }\n\
+                 func TestB(t *testing.T) { t.Fail() }";
+    for (goflags, args) in [("", ". -update -db pg -count 2 -run A"), ("-count=2", ". -db=pg -update -run A")] {
+        let Some(done) = run_code(tests, goflags, args) else { return };
+        done.exits(0).says("1 selected = 1 passed");
+    }
+}
+
+#[test]
 fn test_main_decides_as_with_go_test() {
     let tests = "func TestA(t *testing.T) {}\nfunc TestB(t *testing.T) { t.Fail() }\n";
     let unfiltered = "if flag.Lookup(\"test.run\").Value.String() != \"\" { os.Exit(3) }";

@@ -12,7 +12,7 @@ pub struct Arguments {
     pub packages: Vec<String>,
     /// Flags, with their values.
     pub flags: Vec<String>,
-    /// Arguments for the test programs: `-args` and all words after it.
+    /// Arguments for the test programs: `-args` or `--`, and all words after it.
     pub own: Vec<String>,
     /// Value of `-run`.
     pub run: Option<String>,
@@ -78,6 +78,9 @@ const WITHOUT_VALUE: [&str; 17] = [
     "buildvcs",
 ];
 
+/// Flags whose value may begin with a dash.
+const WITH_ANY_VALUE: [&str; 6] = ["asmflags", "gccgoflags", "gcflags", "ldflags", "run", "skip"];
+
 /// Flag that removes the time limit for all tests of a package together.
 pub const NO_TIMEOUT: &str = "-timeout=0";
 
@@ -97,6 +100,17 @@ pub fn rewriting(words: &[OsString]) -> Option<&str> {
     })
 }
 
+/// Returns the flags among the arguments of a test program. They end at the first other word that is not the value of one
+/// of the tests' own flags, as `pg` is in `-db pg`.
+pub fn program_flags(args: &[String]) -> impl Iterator<Item = &str> {
+    let mut words = args.iter().map(String::as_str).peekable();
+    std::iter::from_fn(move || {
+        let flag = words.next_if(|word| flag_of(word).is_some())?;
+        words.next_if(|next| !(next.starts_with('-') || flag.starts_with("-test.") || flag.contains('=')));
+        Some(flag)
+    })
+}
+
 impl Arguments {
     /// Reads the arguments after `--`.
     ///
@@ -108,16 +122,16 @@ impl Arguments {
             word.clone().into_string().map_err(|word| format!("{} is not UTF-8, which Go requires", word.display()))
         };
         let words: Vec<String> = words.iter().map(text).collect::<Result<_, _>>()?;
-        let mut words = words.into_iter();
+        let mut words = words.into_iter().peekable();
         while let Some(word) = words.next() {
+            if word == "--" || flag_of(&word) == Some("args") {
+                read.own = std::iter::once(word).chain(words).collect();
+                break;
+            }
             let Some(flag) = flag_of(&word) else {
                 read.packages.push(word);
                 continue;
             };
-            if flag == "args" {
-                read.own = std::iter::once(word).chain(words).collect();
-                break;
-            }
             let (name, mut value) = match flag.split_once('=') {
                 Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
                 None => (flag.to_owned(), None),
@@ -125,7 +139,8 @@ impl Arguments {
             refuse(&format!("-{name}"), &REFUSED)?;
             let mut given = vec![word];
             if value.is_none() && !WITHOUT_VALUE.contains(&name.as_str()) {
-                value = words.next();
+                // A flag of the tests themselves, such as `-update`, may have no value.
+                value = words.next_if(|next| !next.starts_with('-') || WITH_ANY_VALUE.contains(&name.as_str()));
                 given.extend(value.clone());
             }
             if name != "coverprofile" {
@@ -196,8 +211,8 @@ impl Arguments {
 
     /// Returns the selection that Go has given to a program. It includes flags from `GOFLAGS`.
     pub(super) fn of_program(args: &[String]) -> Self {
-        let flags = || args.iter().take_while(|word| word.starts_with('-'));
-        let last = |name: &str| flags().filter_map(|word| word.strip_prefix(name)).last().map(str::to_owned);
+        let last =
+            |name: &str| program_flags(args).filter_map(|word| word.strip_prefix(name)).last().map(str::to_owned);
         let given = |name: &str| last(name).filter(|pattern| !pattern.is_empty());
         Self { run: given("-test.run="), skip: given("-test.skip="), ..Self::default() }
     }
@@ -236,6 +251,14 @@ mod tests {
         assert_eq!(read.flags, ["-race", "-tags", "x,y", "--short", "-run=A/b", "-skip", "C"]);
         assert_eq!(read.own, ["-args", "-v", "x"], "those are the program's");
         assert_eq!((read.listed(), read.skipped()), ("A".into(), Some("C".into())));
+    }
+
+    #[test]
+    fn flag_of_the_tests_needs_no_value() {
+        let read = read("-update -run A -db pg -ldflags -s -golden -v ./a -- x").expect("fine");
+        assert_eq!(read.flags, ["-update", "-run", "A", "-db", "pg", "-ldflags", "-s", "-golden", "-v"]);
+        assert_eq!((read.run.as_deref(), read.verbose), (Some("A"), true));
+        assert_eq!((read.packages, read.own), (vec!["./a".to_owned()], vec!["--".to_owned(), "x".to_owned()]));
     }
 
     #[test]

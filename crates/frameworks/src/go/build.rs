@@ -46,14 +46,18 @@ pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Resul
     let Arguments { packages, flags, own, .. } = request.arguments;
     let mut command = Command::new("go");
     // These flags override values from GOFLAGS.
-    command.args(["test", "-count=1", "-v=false", "-json=false", "-exec", &exec]).args(flags);
+    command.args(["test", "-v=false", "-json=false", "-exec", &exec]);
+    // Any count keeps Go from using cached results.
+    let has_count = std::env::var("GOFLAGS").is_ok_and(|flags| flags.contains("-count="));
+    command.args((!has_count).then_some("-count=1"));
     command.args(profile.map(Profile::flag));
+    // Go takes no packages after a flag that it does not know, such as `-update`.
     if packages.is_empty() {
         command.arg("./...")
     } else {
         command.args(packages)
     };
-    command.args(own).current_dir(request.cwd).stdin(Stdio::null());
+    command.args(flags).args(own).current_dir(request.cwd).stdin(Stdio::null());
     Ok(command)
 }
 

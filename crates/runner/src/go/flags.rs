@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use muster_frameworks::go::arguments::program_flags;
 use muster_frameworks::runner_protocol::Program;
 
 /// Arguments of the program that matter here.
@@ -29,9 +30,8 @@ impl TestFlags {
     pub(super) fn of(program: &Program) -> Self {
         let mut asked = Self { twins: program.twins.iter().cloned().collect(), ..Self::default() };
         let (mut count, mut cpus, mut verbose) = (1, 1, 0);
-        // Everything after the first word that is not a flag belongs to the tests.
-        for flag in program.argv.iter().skip(1).map_while(|word| word.strip_prefix('-')) {
-            let Some((name, value)) = flag.strip_prefix("test.").and_then(|flag| flag.split_once('=')) else {
+        for flag in program_flags(program.argv.get(1..).unwrap_or_default()) {
+            let Some((name, value)) = flag.strip_prefix("-test.").and_then(|flag| flag.split_once('=')) else {
                 continue;
             };
             match name {
@@ -90,6 +90,7 @@ mod tests {
         assert_eq!((all.rounds, all.rounds_of("ExampleA"), all.fail_fast, all.marked), (6, 1, true, true));
         assert_eq!((all.timeout, all.verbose), (Some(Duration::from_secs(90)), false));
         assert!(asked("/b -test.v=true -test.v=true").verbose && !asked("/b -test.v=true x -test.v=true").verbose);
+        assert_eq!(asked("/b -update -db pg -test.count=2 -- -test.count=3").rounds, 2);
         assert_eq!(asked("/b -test.coverprofile=/c").profile, Some("/c".into()));
     }
 
