@@ -5,6 +5,7 @@
 //! file or a socket.
 
 pub mod blob;
+pub mod changes;
 pub mod encrypted;
 pub mod ids;
 pub mod layout;

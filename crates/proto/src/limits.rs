@@ -68,6 +68,8 @@ pub const WORKSPACE_PATH_BYTES_MAX: usize = 4_000;
 pub const WORKSPACE_TREES_MAX: usize = 64;
 /// Largest encoded workspace.
 pub const WORKSPACE_ENCODED_BYTES_MAX: u64 = 64 << 20;
+/// Maximum total size of the files that a worker keeps after tests have changed them.
+pub const CHANGED_BYTES_MAX: u64 = 1_000_000_000;
 /// Longest command that prepares a workspace.
 pub const WORKSPACE_PREPARE_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of output parts requested from a worker at the same time. It is low because they share a stream with

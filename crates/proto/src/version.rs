@@ -27,6 +27,7 @@
 //! | list of tests in an output | 1 | 0.1.0 | first |
 //! | end of a framework in an output | 1 | 0.1.0 | first |
 //! | bundle of a worker's reports | 1 | 0.1.0 | first |
+//! | list of changed files | 1 | 0.1.0 | first |
 
 use crate::v1::command::Kind;
 
@@ -53,6 +54,8 @@ pub const LISTED_FORMAT: u32 = 1;
 pub const SESSION_END_FORMAT: u32 = 1;
 /// Version of the file with a worker's reports and coverage.
 pub const BUNDLE_FORMAT: u32 = 1;
+/// Version of a worker's list of the files that tests have changed.
+pub const CHANGES_FORMAT: u32 = 1;
 
 /// Returns the first format of log entries that has this command.
 pub fn first_format(command: &Kind) -> u32 {

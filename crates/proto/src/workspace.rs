@@ -170,7 +170,7 @@ pub fn is_absolute(path: &[u8]) -> bool {
     path.strip_prefix(b"/").is_some_and(is_relative)
 }
 
-fn is_relative(path: &[u8]) -> bool {
+pub(crate) fn is_relative(path: &[u8]) -> bool {
     let part = |part: &[u8]| !part.is_empty() && part != b"." && part != b"..";
     (1..=WORKSPACE_PATH_BYTES_MAX).contains(&path.len())
         && !path.contains(&0)

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use muster_core::{State, view};
+use muster_proto::changes::{CONTENTS_ATTEMPT, LIST_ATTEMPT};
 use muster_proto::layout::{DataDir, SESSION_END_INDEX};
 use muster_proto::session_end::BUNDLE_ATTEMPT;
 use muster_proto::v1::{AttemptReport, Outcome, OutputRequest, TaskRef, TaskRow};
@@ -96,9 +97,9 @@ pub fn output_file(state: &State, data: &DataDir, request: &OutputRequest) -> Re
 }
 
 /// Returns the output file that describes the end of the run's framework on a worker. Only the reader of the file knows
-/// when it is complete. [`BUNDLE_ATTEMPT`] selects the worker's reports instead.
+/// when it is complete. Other attempts select the worker's reports, or the files that its tests have changed.
 fn session_end(data: &DataDir, run: u64, worker: String, attempt: u32) -> OutputFile {
-    let attempt = if attempt == BUNDLE_ATTEMPT { attempt } else { 0 };
+    let attempt = if matches!(attempt, BUNDLE_ATTEMPT | LIST_ATTEMPT | CONTENTS_ATTEMPT) { attempt } else { 0 };
     let task = TaskRef::at(run, SESSION_END_INDEX);
     OutputFile {
         path: data.output(task, attempt),

@@ -8,7 +8,7 @@ use muster_proto::v1::{Lease, RunContext};
 use tokio::task::JoinSet;
 
 use super::departures::Departure;
-use super::make::{Made, Order, make, remove};
+use super::make::{Made, Order, finish, make};
 use super::{SharedWorkspaces, Stop, Unmade, paths::Paths};
 use crate::limits::WORKSPACE_FAILED_MS;
 
@@ -207,7 +207,7 @@ impl Workspaces {
     fn give_up(&mut self, made: Made, departure: Option<Departure>) {
         let workspaces = Arc::clone(&self.workspaces);
         self.removing.spawn(async move {
-            remove(&workspaces, made.places).await;
+            finish(&workspaces, made).await;
             drop(departure);
         });
     }

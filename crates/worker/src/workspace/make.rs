@@ -15,6 +15,7 @@ use muster_proto::v1::workspace_spec::Source;
 use muster_proto::v1::{GitSource, RunContext, Workspace, WorkspacePrepare};
 use muster_proto::workspace;
 
+use super::changes::Baseline;
 use super::fetch::fetch;
 use super::paths::Paths;
 use super::place::Place;
@@ -26,7 +27,9 @@ use crate::limits::WORKSPACE_ROUNDS_MAX;
 pub(crate) struct Made {
     pub(super) paths: Paths,
     /// Directories to remove with the run.
-    pub(super) places: Vec<Place>,
+    places: Vec<Place>,
+    /// Set for the tests of a framework, in a copy of the project.
+    baseline: Option<Baseline>,
 }
 
 /// Order for the files of a run, with a signal to stop.
@@ -58,7 +61,7 @@ pub(super) async fn make(workspaces: Arc<SharedWorkspaces>, order: &Order) -> Re
         (done, _) => done,
     };
     match done.and_then(|()| Ok(interpreter::find(&order.context, &mut made.paths)?)) {
-        Ok(()) => Ok(made),
+        Ok(()) => Ok(Made { baseline: baseline(&workspaces, order, &made).await, ..made }),
         Err(unmade) => {
             remove(&workspaces, made.places).await;
             Err(unmade)
@@ -66,11 +69,19 @@ pub(super) async fn make(workspaces: Arc<SharedWorkspaces>, order: &Order) -> Re
     }
 }
 
+/// Without a baseline the tests can still run. Their client then finds no list of changes, and says so.
+async fn baseline(workspaces: &SharedWorkspaces, order: &Order, made: &Made) -> Option<Baseline> {
+    let dir = made.places.first().filter(|_| order.context.runner.is_some())?.path.clone();
+    let (data, run) = (workspaces.data.clone(), order.context.run);
+    let taken = blocking(move || Baseline::take(&data, run, &dir)).await;
+    taken.inspect_err(|error| tracing::error!("cannot keep the files that tests will write: {error}")).ok()
+}
+
 fn shared(root: &Bytes, path: &Bytes) -> Result<Made, String> {
     let dir = Path::new(OsStr::from_bytes(path));
     match std::fs::metadata(dir) {
         Ok(found) if found.is_dir() => {
-            Ok(Made { paths: Paths::new([(root.to_vec(), path.to_vec())]), places: Vec::new() })
+            Ok(Made { paths: Paths::new([(root.to_vec(), path.to_vec())]), ..Made::default() })
         }
         Ok(_) => Err(format!("{} is not a directory on this worker (--workspace shared:)", dir.display())),
         Err(error) => Err(format!("{} on this worker: {error} (--workspace shared:)", dir.display())),
@@ -205,8 +216,18 @@ async fn fill(
     Err(format!("the files keep getting damaged on this worker's disk: {said}"))
 }
 
+/// Keeps what the tests have changed, and removes the files.
+pub(super) async fn finish(workspaces: &Arc<SharedWorkspaces>, made: Made) {
+    if let Some(baseline) = made.baseline
+        && let Err(error) = blocking(move || baseline.keep_changes()).await
+    {
+        tracing::error!("cannot keep the files that tests have written: {error}");
+    }
+    remove(workspaces, made.places).await;
+}
+
 /// Removes directories. If one cannot be removed, the next process removes it.
-pub(super) async fn remove(workspaces: &Arc<SharedWorkspaces>, places: Vec<Place>) {
+async fn remove(workspaces: &Arc<SharedWorkspaces>, places: Vec<Place>) {
     if places.is_empty() {
         return;
     }

@@ -10,10 +10,12 @@
 //! | [`departures`] | who has not left a place yet |
 //! | [`git`] | files of a revision |
 //! | [`prepare`] | the command that is run in them first, and what it made |
+//! | [`changes`], [`stamps`] | what the tests have written in them |
 //! | [`paths`] | the same paths, here |
 
 pub(crate) mod blocking;
 pub(crate) mod cache;
+mod changes;
 mod departures;
 mod fetch;
 mod git;
@@ -26,6 +28,7 @@ mod nearest;
 mod paths;
 mod place;
 pub(crate) mod prepare;
+mod stamps;
 mod submodules;
 mod tree;
 
@@ -107,6 +110,7 @@ impl Stop {
 /// Caches, directories and channels shared by all sessions of a worker process.
 #[derive(Debug)]
 pub(crate) struct SharedWorkspaces {
+    data: DataDir,
     cache: Arc<Cache>,
     places: Places,
     departures: Arc<Departures>,
@@ -136,7 +140,11 @@ impl SharedWorkspaces {
         bearer: Option<MetadataValue<Ascii>>,
     ) -> io::Result<Arc<Self>> {
         let home = data.workspaces();
+        if let Err(error) = changes::give_up_pending(data) {
+            tracing::error!("cannot note that the changed files of earlier runs are lost: {error}");
+        }
         Ok(Arc::new(Self {
+            data: data.clone(),
             cache: Arc::new(Cache::open(home.join("cache"), cache_bytes)?),
             places: Places::open(&home)?,
             departures: Arc::default(),

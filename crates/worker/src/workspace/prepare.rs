@@ -1,11 +1,10 @@
 //! Runs the command that prepares a run's files, once for each key and place on this worker. Its new and changed files
 //! are copied and kept for later runs.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::os::unix::fs::{MetadataExt, symlink};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, SystemTime};
 
@@ -16,6 +15,7 @@ use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
 
 use super::cache::named;
+use super::stamps::{FileStamps, look, stamp, walk};
 use super::{SharedWorkspaces, Unmade};
 use crate::limits::{PREPARE_MS_MAX, PREPARE_OUTPUT_BYTES_MAX, PREPARED_KEPT_MAX};
 
@@ -47,7 +47,7 @@ pub(super) async fn prepare(
         return Ok(());
     }
     let at = dir.to_owned();
-    let before = super::blocking::blocking(move || look(&at)).await.map_err(failed)?;
+    let before = super::blocking::blocking(move || look(&at, |_| true)).await.map_err(failed)?;
     run(prepare, dir, means).await?;
     let (from, home) = (dir.to_owned(), workspaces.prepared.clone());
     super::blocking::blocking(move || keep(&from, &before, &home, &kept)).await.map_err(failed)
@@ -140,46 +140,23 @@ impl Drop for Running {
     }
 }
 
-/// Values that show if a file was written, by path: inode number, size, change time.
-type FileStamps = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
-
-fn look(dir: &Path) -> io::Result<FileStamps> {
-    let mut seen = FileStamps::new();
-    walk(dir, Path::new(""), &mut |below, meta| {
-        seen.insert(below.to_owned(), stamp(meta));
-        Ok(())
-    })?;
-    Ok(seen)
-}
-
-fn stamp(meta: &fs::Metadata) -> (u64, u64, i64, i64) {
-    (meta.ino(), meta.size(), meta.ctime(), meta.ctime_nsec())
-}
-
-/// Calls `each` for every file, link and directory below, in any order.
-fn walk(dir: &Path, below: &Path, each: &mut impl FnMut(&Path, &fs::Metadata) -> io::Result<()>) -> io::Result<()> {
-    let at = dir.join(below);
-    for entry in fs::read_dir(&at).map_err(|error| named(&at, error))? {
-        let entry = entry.map_err(|error| named(&at, error))?;
-        let below = below.join(entry.file_name());
-        let meta = entry.metadata().map_err(|error| named(&entry.path(), error))?;
-        each(&below, &meta)?;
-        if meta.is_dir() {
-            walk(dir, &below, each)?;
-        }
-    }
-    Ok(())
-}
-
 /// Keeps files that are new or were changed. The copy gets its final name when it is complete.
 fn keep(dir: &Path, before: &FileStamps, home: &Path, kept: &Path) -> io::Result<()> {
     let unnamed = kept.with_extension("incomplete");
     remove(&unnamed)?;
     fs::create_dir_all(&unnamed).map_err(|error| named(&unnamed, error))?;
-    walk(dir, Path::new(""), &mut |below, meta| {
-        let changed = before.get(below).is_none_or(|seen| *seen != stamp(meta));
-        if meta.is_dir() && before.contains_key(below) || !changed { Ok(()) } else { copy(dir, &unnamed, below, meta) }
-    })?;
+    walk(
+        dir,
+        |_| true,
+        |below, meta| {
+            let changed = before.get(below).is_none_or(|seen| *seen != stamp(meta));
+            if meta.is_dir() && before.contains_key(below) || !changed {
+                Ok(())
+            } else {
+                copy(dir, &unnamed, below, meta)
+            }
+        },
+    )?;
     match fs::rename(&unnamed, kept) {
         // Another run has already kept the same result.
         Err(error) if matches!(error.kind(), io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::AlreadyExists) => {
@@ -198,7 +175,7 @@ fn apply(kept: &Path, dir: &Path) -> io::Result<bool> {
     // The modification time records the last use.
     let now = fs::File::open(kept).and_then(|file| file.set_modified(SystemTime::now()));
     now.map_err(|error| named(kept, error))?;
-    walk(kept, Path::new(""), &mut |below, meta| copy(kept, dir, below, meta))?;
+    walk(kept, |_| true, |below, meta| copy(kept, dir, below, meta))?;
     Ok(true)
 }
 
@@ -258,7 +235,7 @@ mod tests {
         };
         write("same", "1");
         write("changed", "1");
-        let before = look(&tree).expect("looked");
+        let before = look(&tree, |_| true).expect("looked");
         write("changed", "22");
         write("deps/lib/new", "3");
         symlink("new", tree.join("deps/lib/link")).expect("writable");
