@@ -13,7 +13,7 @@ import pickle
 import time
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import journal, limits, measure, replay
+from muster_pytest import beside, journal, limits, measure, replay
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -60,6 +60,7 @@ def read(config: pytest.Config, paths: list[str]) -> tuple[list[replay.Record], 
 
     found: list[replay.Record] = []
     died: list[str] = []
+    registries = {(module, name) for module, name, _ in beside.registries(config)}
     for path in paths:
         with zipfile.ZipFile(path) as archive:
             if sum(member.file_size for member in archive.infolist()) > limits.BUNDLE_BYTES_MAX:
@@ -70,7 +71,7 @@ def read(config: pytest.Config, paths: list[str]) -> tuple[list[replay.Record], 
             for name in archive.namelist():
                 if name.endswith(journal.SUFFIX):
                     with archive.open(name) as file:
-                        found += [moved(record, about["boot_ns"], here) for record in replay.of_runner(config, file, load)]
+                        found += [moved(record, about["boot_ns"], here, registries) for record in replay.of_runner(config, file, load)]
                 elif name == COVERAGE:
                     measure.add(config, archive.read(name), here)
     found.sort(key=lambda record: record["at"])
@@ -87,23 +88,27 @@ def mapping(their_cwd: str, own_cwd: str) -> Callable[[str], str]:
     return lambda path: new + path[len(old) :] if path.startswith(old) else path
 
 
-def moved(record: replay.Record, boot_ns: int, here: Callable[[str], str]) -> replay.Record:
-    """Converts times and paths for this machine, and keeps the record from changing its modules."""
+def moved(record: replay.Record, boot_ns: int, here: Callable[[str], str], registries: set[tuple[str, str]]) -> replay.Record:
+    """Converts times and paths for this machine, and keeps the record from changing anything in its modules but these registries."""
     if "place" in record:
         record["place"][0] = here(record["place"][0])
     record["at"] += boot_ns
     record["is_foreign"] = True
-    record.pop("beside", None)
+    record["beside"] = [[kept for kept in of_report if kept[:2] in registries] for of_report in record.get("beside", ())]
     return record
 
 
 class Unknown:
-    """Stands for an object of any other class, and takes whatever it is given."""
+    """Stands for an object of any other class. It keeps that object's attributes, and ignores anything else."""
 
     def __init__(self, *_arguments: object, **_named: object) -> None:
         pass
 
-    __setstate__ = __setitem__ = __call__ = append = extend = __init__
+    __setitem__ = __call__ = append = extend = __init__
+
+    def __setstate__(self, state: object) -> None:
+        if isinstance(state, dict):
+            vars(self).update(state)
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} of a worker>"

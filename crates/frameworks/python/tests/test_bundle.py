@@ -37,6 +37,12 @@ def test_reading_runs_no_code(bundle, tmp_path):
     assert not (tmp_path / "made").exists()
     assert {key: loaded[key] for key in plain} == plain
     assert (repr(loaded["own"]), loaded["path"]) == ("<Own of a worker>", "/a/b")
+    assert loaded["own"].attribute == 2
+
+
+def test_record_reaches_only_known_registries(bundle):
+    record = {"at": 0, "beside": [[("plugin", "scenarios", 1), ("os", "environ", 2)], []]}
+    assert bundle.moved(record, 0, str, {("plugin", "scenarios")})["beside"] == [[("plugin", "scenarios", 1)], []]
 
 
 @pytest.mark.parametrize(
