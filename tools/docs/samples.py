@@ -36,6 +36,11 @@ def python(terminal: Terminal) -> None:
     terminal.run("git init -q")
 
 
+def screenshot(terminal: Terminal) -> None:
+    test = "import os\ndef test_login_page(): os.makedirs('screenshots', exist_ok=True); open('screenshots/login.png', 'w').close()\n"
+    terminal.write({"tests/test_web.py": test})
+
+
 def cargo(terminal: Terminal) -> None:
     package = '[package]\nname = "{}"\nversion = "0.1.0"\nedition = "2021"\n[lib]\ndoctest = false\n'
     terminal.write({

@@ -1,6 +1,14 @@
 """Lists how command blocks are tested, unless a test with the mark `docs` runs them. A key is PAGE or PAGE#HEADING."""
 
-from samples import cargo, cluster, commands, default_cluster, python, worker
+from samples import (
+    cargo,
+    cluster,
+    commands,
+    default_cluster,
+    python,
+    screenshot,
+    worker,
+)
 
 
 def passed(count: int) -> str:
@@ -15,7 +23,10 @@ RUN = {
     "pytest.md#pytest": ([python], [passed(4), passed(1), "coverage of 90% reached"]),
     "scheduling.md": ([default_cluster], ["release", r"release +3\b"]),
     "sites.md": ([], ["new worker: fetched from another site .*: kept"]),
-    "workspaces.md": ([cluster, worker, python], [f"(?s)uploaded.*{passed(4)}", f"(?s)collected on w1.*{passed(4)}"]),
+    "workspaces.md": (
+        [cluster, worker, python, screenshot],
+        [f"(?s)uploaded.*{passed(4)}", "updated 1 file from the workers: screenshots/login.png", f"(?s)collected on w1.*{passed(4)}"],
+    ),
 }
 
 # The file that runs the `sh` blocks of the page.

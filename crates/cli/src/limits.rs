@@ -102,6 +102,10 @@ pub(crate) const COLLECT_TRIES_MAX: u32 = 3;
 pub(crate) const COLLECT_RUNS_MAX: u32 = 100;
 /// Longest wait for a framework to exit after its last test, for example while it writes reports or coverage.
 pub(crate) const FINISH_WAIT_MAX: Duration = Duration::from_secs(300);
+/// First and longest pause between two questions whether a worker has listed the files that its tests changed.
+pub(crate) const CHANGES_POLL: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(200));
+/// Longest wait for these lists if nobody has asked for a file.
+pub(crate) const CHANGES_UNASKED_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Time to wait for the framework to exit before a message about the wait is shown.
 pub(crate) const FINISH_WAIT_SILENT: Duration = Duration::from_secs(2);
 /// Longest wait for another command to join the reports of the workers, and the pause between two looks.

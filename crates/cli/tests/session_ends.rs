@@ -113,24 +113,6 @@ fn reports_of_all_workers_are_joined() {
 }
 
 #[test]
-fn run_that_loses_its_files_is_not_green() {
-    let Some(python) = support::python::python() else { return };
-    let sandbox = Sandbox::new();
-    let nodes = Nodes::start(&sandbox, 1);
-    let _worker = nodes.worker(&sandbox, "w1", "--slots 2");
-    sandbox
-        .write("project/conftest.py", "def pytest_addoption(parser): parser.addoption('--bless', action='store_true')");
-    sandbox.write("project/test_a.py", "def test_a(): open('expected', 'w').close()\n");
-    let muster = |line: &str| on_cluster(&sandbox, &nodes, line);
-    let run = |more: &str| muster(&format!("run --python {} {more} -- --bless", python.display()));
-    let lost = "the files for --bless stay on the workers";
-    run("--run-id lost").exits(3).says("1 selected = 1 passed").says(lost);
-    muster("attach lost").exits(3).says(lost);
-    run("--workspace none").exits(0);
-    assert!(sandbox.path("project/expected").is_file());
-}
-
-#[test]
 fn leftover_processes_are_named() {
     let tests = "\
 import multiprocessing, threading, time

@@ -310,16 +310,22 @@ fn go_programs_are_sent_with_files() {
         "package main\n\nimport (\"os\"; \"strings\"; \"testing\")\n\n\
          func TestMain(*testing.M) { if !strings.Contains(os.Args[0], \"workspaces/trees\") { panic(os.Args[0]) } }\n",
     );
-    let line = rig.nodes.line("run");
-    let mut command = rig.sandbox.muster(line.split(' '));
+    rig.write(
+        "store/golden_test.go",
+        "package store\n\nimport (\"flag\"; \"os\"; \"testing\")\n\nvar update = flag.Bool(\"update\", false, \"\")\n\n\
+         func TestGolden(t *testing.T) { if *update { os.WriteFile(\"golden\", []byte(\"new\"), 0o666) } }\n",
+    );
     // All tests share this cache, so the standard library is built only once.
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("go-cache");
-    command.env("GOCACHE", cache).env("GOPROXY", "off").env("GOTOOLCHAIN", "local").env("GOPATH", "/nonexistent");
-    command.current_dir(rig.project());
-    rig.sandbox.start_command("run", command).wait().exits(0).says("3 selected = 3 passed").says("workspace: ");
-    let mut command = rig.sandbox.muster(format!("{line} -- ./... -update-golden").split(' '));
-    command.current_dir(rig.project());
-    rig.sandbox.start_command("update", command).wait().exits(2).says("-update-golden would change only the workers'");
+    let run = |line: &str| {
+        let mut command = rig.sandbox.muster(format!("--cluster {} {line}", rig.nodes.all()).split(' '));
+        command.env("GOCACHE", &cache).env("GOPROXY", "off").env("GOTOOLCHAIN", "local").env("GOPATH", "/nonexistent");
+        command.current_dir(rig.project());
+        rig.sandbox.start_command("run", command).wait()
+    };
+    run("run").exits(0).says("4 selected = 4 passed").says("workspace: ").does_not_say("on the workers");
+    run("run -- ./store -update").exits(0).says("updated 1 file from the workers: store/golden");
+    assert_eq!(rig.sandbox.read("project/store/golden"), "new");
 }
 
 #[test]

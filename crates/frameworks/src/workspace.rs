@@ -17,6 +17,8 @@ pub struct Config {
     pub key: Vec<String>,
     /// Files, directories and globs that are sent even if git ignores them.
     pub include: Vec<String>,
+    /// Files, directories and globs that come back if tests write them.
+    pub fetch: Vec<String>,
 }
 
 /// Reads the settings from a `muster.toml`; there are none if it does not exist.
@@ -29,7 +31,7 @@ pub fn read(path: &Path) -> Result<Config, FileError> {
 
 fn of(file: &Document) -> Result<Config, FileError> {
     let Some(section) = file.section()?.table("workspace")? else { return Ok(Config::default()) };
-    section.only(&["include", "key", "prepare"])?;
+    section.only(&["fetch", "include", "key", "prepare"])?;
     let prepare = section.text("prepare")?.map(|command| command.into_owned());
     if prepare.as_ref().is_some_and(|command| command.trim().is_empty() || command.contains('\0')) {
         return Err(section.wrong("prepare", "is not a command"));
@@ -41,12 +43,15 @@ fn of(file: &Document) -> Result<Config, FileError> {
     if !key.is_empty() && prepare.is_none() {
         return Err(section.wrong_key("key", "requires `prepare`"));
     }
-    let include = section.texts("include")?.unwrap_or_default();
-    let is_inside = |part: Component<'_>| matches!(part, Component::Normal(_) | Component::CurDir);
-    if include.iter().any(|pattern| pattern.is_empty() || !Path::new(pattern).components().all(is_inside)) {
-        return Err(section.wrong("include", "must name files below the project's root"));
-    }
-    Ok(Config { prepare, key, include })
+    let patterns = |name| {
+        let patterns = section.texts(name)?.unwrap_or_default();
+        let is_inside = |part: Component<'_>| matches!(part, Component::Normal(_) | Component::CurDir);
+        if patterns.iter().any(|pattern| pattern.is_empty() || !Path::new(pattern).components().all(is_inside)) {
+            return Err(section.wrong(name, "must name files below the project's root"));
+        }
+        Ok(patterns)
+    };
+    Ok(Config { prepare, key, include: patterns("include")?, fetch: patterns("fetch")? })
 }
 
 #[cfg(test)]
@@ -58,13 +63,14 @@ mod tests {
         let path = Path::new("/p/muster.toml");
         let read = |text: &str| config::parse(path, text).and_then(|file| of(&file)).map_err(|error| error.to_string());
         assert_eq!(read("[adapters.x]\n"), Ok(Config::default()));
-        let config = Config { prepare: Some("pip install".into()), key: vec!["a.txt".into()], include: Vec::new() };
+        let config = Config { prepare: Some("pip install".into()), key: vec!["a.txt".into()], ..Config::default() };
         assert_eq!(read("[workspace]\nprepare = \"pip install\"\nkey = [\"a.txt\"]\n"), Ok(config));
         for wrong in [
             "workspace = 1",
             "[workspace]\nprepare = \" \"",
             "[workspace]\nkey = [\"a\"]",
             "[workspace]\nprepare = \"x\"\nkey = [{}]",
+            "[workspace]\nfetch = [\"../a\"]",
             "[workspace]\nprepared = \"x\"",
         ] {
             let error = read(wrong).expect_err(wrong);

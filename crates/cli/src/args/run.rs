@@ -166,6 +166,10 @@ pub(crate) struct ReportArgs {
     /// Write events to a file as they happen, one JSON object per line
     #[arg(long, value_name = "PATH", value_parser = path())]
     pub(crate) events: Option<PathBuf>,
+    /// Copy these files to your project if tests write them on the workers of a cluster: a file, a directory or a glob.
+    /// May be repeated
+    #[arg(long, value_name = "PATH", value_parser = path())]
+    pub(crate) fetch: Vec<PathBuf>,
     /// Print every failure in full, even if an earlier one has the same cause
     #[arg(long)]
     pub(crate) all_failures: bool,

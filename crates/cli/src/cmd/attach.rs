@@ -26,6 +26,7 @@ pub(crate) async fn attach(context: &Context, args: &AttachArgs) -> CommandResul
     let slots = asked.map_or(args.hosting.slots, |asked| asked.slots(args.hosting.slots));
     let mut follow = Follow::begin(context, &Hosting { slots }, &args.reports, &run_id, false)?;
     follow.ends = SessionEnds::of(&run);
+    follow.fetch.in_copy = follow.ends.in_copy;
     let began_ms = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(0));
     follow.session.client().await?;
     follow.ends.hosted_since_ms = follow.session.hosts_now().then_some(began_ms);

@@ -1,6 +1,7 @@
 //! A run between its command line and its submission.
 
 use std::collections::BTreeSet;
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use muster_proto::v1::{OpenRun, RunOptions, RunSummary, TaskSpec};
@@ -40,6 +41,8 @@ pub(super) struct Draft<'a> {
     private: BTreeSet<Bytes>,
     /// `None` once the workers can get the run's files.
     plan: Option<Plan>,
+    /// When that began.
+    sent_at: Option<SystemTime>,
     /// The session, until `follow` has it. Up to then, Ctrl-C ends muster together with a compiler that it started.
     pending: Option<PendingSession>,
     follow: Option<Follow<'a>>,
@@ -57,7 +60,7 @@ impl<'a> Draft<'a> {
         let private = private_env::reveal(&mut open.options.get_or_insert_default().env);
         crate::traces::begin(open.options.get_or_insert_default());
         let pending = Some(PendingSession::new(context, hosting));
-        Self { context, reports, open, goal, private, plan: Some(plan), pending, follow: None }
+        Self { context, reports, open, goal, private, plan: Some(plan), sent_at: None, pending, follow: None }
     }
 
     pub(super) fn options(&mut self) -> &mut RunOptions {
@@ -87,7 +90,7 @@ impl<'a> Draft<'a> {
 
     /// Returns the value of [`Draft::follow`] for good.
     pub(super) async fn take_follow(&mut self) -> Result<Follow<'a>, Failure> {
-        self.follow().await?;
+        self.follow().await?.fetch.sent_at = self.sent_at;
         Ok(self.follow.take().expect("it was just used"))
     }
 
@@ -106,6 +109,7 @@ impl<'a> Draft<'a> {
         let following = self.follow.as_ref().map(|follow| &*follow.session);
         let session = self.pending.as_ref().map(PendingSession::session).or(following);
         let Some((plan, session)) = self.plan.take().zip(session) else { return Ok(()) };
+        self.sent_at = Some(SystemTime::now());
         plan.carry_out(session, self.open.options.get_or_insert_default(), extra).await
     }
 

@@ -3,11 +3,12 @@
 use muster_proto::v1::{ListTasksRequest, RunSummary, TaskState};
 
 use crate::args::run::ReportArgs;
+use crate::cmd::fetch::Fetch;
 use crate::cmd::outputs::{self, is_framework};
 use crate::cmd::pytest::SessionEnds;
 use crate::cmd::reporting::Reporting;
 use crate::cmd::{Context, resolve};
-use crate::exit_code::CommandResult;
+use crate::exit_code::{CommandResult, INCOMPLETE};
 use crate::host::{Reader, Session};
 use crate::report::{Event, sanitise};
 
@@ -27,16 +28,19 @@ pub(crate) async fn show_ended(
     mut reader: Reader,
     run: &RunSummary,
 ) -> CommandResult {
+    let mut fetch = Fetch::new(&context.place, &reports.fetch)?;
     let mut reporting = Reporting::create(context, reports, &run.run_id, false)?;
     reporting.reports.tell(Event::Headline(&format!("ended · {} · run {}", headline_of_ended(run), run.run_id)));
     reporting.reports.tell(Event::Opened(run));
     let mut request = ListTasksRequest { run_id: run.run_id.clone(), ..Default::default() };
     request.set_state(TaskState::Ended);
     let (whole, mut ends) = (is_framework(run), SessionEnds::of(run));
+    fetch.in_copy = ends.in_copy;
     loop {
         let page = reader.tasks(&request).await?;
         for row in &page.rows {
             ends.note(run, row);
+            fetch.note(row);
             let wanted = if whole { outputs::wanted(&run.run_id, row) } else { None };
             let output = match wanted {
                 Some(wanted) => outputs::read(&mut reader, wanted).await,
@@ -56,6 +60,11 @@ pub(crate) async fn show_ended(
         }
         for trouble in troubles {
             reporting.spoil(trouble.code, trouble.line);
+        }
+    }
+    if SessionEnds::count_for(run) || !reports.fetch.is_empty() {
+        for line in Box::pin(fetch.finish(context, run, &mut reporting.reports)).await {
+            reporting.spoil(INCOMPLETE, line);
         }
     }
     Ok(reporting.finish(context, run).await)

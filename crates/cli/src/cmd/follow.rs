@@ -2,6 +2,7 @@
 //! runs.
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use futures::StreamExt;
 use muster_client::{ClientError, RetryPolicy, watch_run};
@@ -9,6 +10,7 @@ use muster_proto::v1::watch_event::Kind;
 use muster_proto::v1::{CancelReason, NoteKind, Progress, RunSummary, TaskRow, WatchEvent};
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::fetch::Fetch;
 use super::outputs::{self, Shown};
 use super::pytest::{Loaded, SessionEnds};
 use super::reporting::Reporting;
@@ -35,6 +37,8 @@ pub(crate) struct Follow<'a> {
     pub(crate) loaded: Option<Loaded>,
     /// Workers on which pytest has not ended yet.
     pub(crate) ends: SessionEnds,
+    /// Files that come back from the workers.
+    pub(crate) fetch: Fetch,
     /// Source of the tasks that become known while other tasks run.
     pub(crate) grows: Option<BackgroundSubmit>,
     /// Reason why some tasks could not be added, if so.
@@ -119,12 +123,27 @@ impl<'a> Follow<'a> {
         run_id: &str,
         fresh: bool,
     ) -> Result<Self, Failure> {
+        let fetch = Fetch::new(&context.place, &reports.fetch)?;
         let reporting = Reporting::create(context, reports, run_id, fresh)?;
         let interrupts = Interrupts::watch(&session)?;
         let run_id = run_id.to_owned();
         let (loaded, grows, not_all) = (None, None, None);
         let (shown, ends, opened) = (Shown::default(), SessionEnds::default(), RunSummary::default());
-        Ok(Self { context, session, said, interrupts, reporting, run_id, loaded, ends, grows, not_all, shown, opened })
+        Ok(Self {
+            context,
+            session,
+            said,
+            interrupts,
+            reporting,
+            run_id,
+            loaded,
+            ends,
+            fetch,
+            grows,
+            not_all,
+            shown,
+            opened,
+        })
     }
 
     /// Reports what runs, the number of slots, and which other runs are live.
@@ -171,7 +190,9 @@ impl<'a> Follow<'a> {
                 {
                     self.reporting.spoil(failure.code, failure.message);
                 }
+                self.fetch.joined_at = self.ends.joint.as_ref().map(|_| SystemTime::now());
                 Box::pin(self.finish_pytest(&run)).await;
+                Box::pin(self.fetch_files(&run)).await;
                 let run = Box::new(self.reporting.judged(&run));
                 let code = self.reporting.finish(self.context, &run).await;
                 crate::traces::export(&self.context.place, &self.run_id, run.verdict()).await;
@@ -203,6 +224,18 @@ impl<'a> Follow<'a> {
         for trouble in troubles {
             self.reporting.spoil(trouble.code, trouble.line);
         }
+    }
+
+    async fn fetch_files(&mut self, run: &RunSummary) {
+        if !SessionEnds::count_for(run) {
+            return;
+        }
+        let troubles = tokio::select! {
+            biased;
+            troubles = self.fetch.finish(self.context, run, &mut self.reporting.reports) => troubles,
+            () = self.interrupts.leave() => vec!["stopped waiting for the files of the workers".to_owned()],
+        };
+        troubles.into_iter().for_each(|line| self.reporting.spoil(INCOMPLETE, line));
     }
 
     /// Stops adding tasks, because the run has ended.
@@ -273,6 +306,7 @@ impl<'a> Follow<'a> {
             Kind::Results(results) => {
                 for row in &results.rows {
                     self.ends.note(&self.opened, row);
+                    self.fetch.note(row);
                     let output = self.whole_output(row).await;
                     self.reporting.reports.tell(Event::Row { row, output: output.as_deref() });
                     self.show_output_of_passed(row).await;

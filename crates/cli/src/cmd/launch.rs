@@ -59,7 +59,9 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
         selected.tasks.extend(growing.rest().await?);
     }
     choose(draft, &source, &mut selected, &mut rules).await?;
-    let Selected { mut tasks, mut headline, more, built, needed, imported, .. } = selected;
+    let Selected { mut tasks, mut headline, more, built, needed, imported, mut written, .. } = selected;
+    // A revision may differ from the files here, and a worker that lists the tests could name any path.
+    written.retain(|_| draft.sends_files());
     match existing {
         None => {
             draft.send_files(workspace::Extra { built: [built, needed].concat(), imported }).await?;
@@ -79,7 +81,11 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
             headline = format!("continues · {headline}");
         }
     }
-    let follow = draft.take_follow().await?;
+    let place = &draft.context.place;
+    draft.follow().await?.fetch.submit(place, &written)?;
+    let mut follow = draft.take_follow().await?;
+    let in_copy = workspace::is_copied(draft.open.options.as_ref());
+    (follow.fetch.in_copy, follow.ends.in_copy) = (in_copy, in_copy);
     let submission = Submission { open: std::mem::take(&mut draft.open), tasks, headline, rules, fresh };
     Ok(Prepared::Submit(Box::new((follow, submission, more))))
 }

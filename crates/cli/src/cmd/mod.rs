@@ -15,6 +15,7 @@ mod doctor;
 mod draft;
 mod drain;
 pub(crate) mod ended;
+mod fetch;
 mod follow;
 mod framework;
 mod gc;

@@ -27,6 +27,11 @@ pub(crate) async fn run(context: &Context, mut args: RunArgs) -> CommandResult {
     let rules = test_rules::read(&context.place)?;
     let commands = args.what.cmds.is_some() || args.what.each.is_some();
     let plan = Plan::of(&args.workspace, &context.place, commands)?;
+    if commands && plan.copies() && !args.reports.fetch.is_empty() {
+        return Err(Failure::usage(
+            "--fetch is for tests of a framework: let commands write to --workspace shared:PATH",
+        ));
+    }
     let (source, options) = source(context, &mut args, commands)?;
     let existing = match resume::find(context, args.run_id.as_deref()).await? {
         // Loading a suite executes its code, which is too much for showing a result.

@@ -38,6 +38,8 @@ pub(crate) struct Selected {
     pub(crate) needed: Vec<PathBuf>,
     /// Files that were loaded when the tests were listed.
     pub(crate) imported: Vec<PathBuf>,
+    /// Files and directories of the project that the user has told the tests to write.
+    pub(crate) written: Vec<PathBuf>,
 }
 
 /// Lists the tasks that the arguments select. Also returns a description for listings, such as `--cmds jobs.txt`.

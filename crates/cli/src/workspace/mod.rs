@@ -20,6 +20,7 @@ use muster_proto::v1::{GitSource, RunOptions, WorkspaceSpec};
 use crate::args::workspace::{How, WorkspaceArgs};
 use crate::exit_code::Failure;
 use crate::host::{ProjectDir, Session};
+pub(crate) use snapshot::{digest_of, without_dots};
 
 /// Files that tests need, although they may not be among those of the project.
 #[derive(Debug, Default)]
@@ -159,7 +160,14 @@ impl Plan {
     }
 }
 
-fn counted(files: usize) -> String {
+/// Returns true if the workers of a run have copies of the project.
+pub(crate) fn is_copied(options: Option<&RunOptions>) -> bool {
+    let source = options.and_then(|options| options.workspace.as_ref()?.source.as_ref());
+    matches!(source, Some(Source::Snapshot(_) | Source::Git(_)))
+}
+
+/// Formats a number of files: `1 file`, `2 files`.
+pub(crate) fn counted(files: usize) -> String {
     format!("{files} file{}", if files == 1 { "" } else { "s" })
 }
 
@@ -178,7 +186,7 @@ pub(crate) fn bytes(count: u64) -> String {
 }
 
 /// Returns a path as text that is safe to show.
-fn shown(path: &Path) -> String {
+pub(crate) fn shown(path: &Path) -> String {
     crate::report::sanitise::line_bytes(path.as_os_str().as_bytes())
 }
 

@@ -88,7 +88,7 @@ pub(super) fn take(root: &Path, listed: BTreeSet<PathBuf>, extra: &[PathBuf]) ->
 }
 
 /// Resolves `..`, which cargo leaves in paths if it is told to build in `../target`.
-fn without_dots(path: &Path) -> PathBuf {
+pub(crate) fn without_dots(path: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for part in path.components() {
         match part {
@@ -190,7 +190,7 @@ fn read(Found { path, meta, .. }: &Found) -> Result<What, Failure> {
     Ok(What::File(WorkspaceFile { digest: digest.to_field(), bytes, executable }))
 }
 
-fn digest_of(path: &Path) -> io::Result<(BlobDigest, u64)> {
+pub(crate) fn digest_of(path: &Path) -> io::Result<(BlobDigest, u64)> {
     let mut file = File::open(path)?;
     let (mut sum, mut bytes, mut buffer) = (Sha256::new(), 0, vec![0; WORKSPACE_READ_BYTES]);
     loop {

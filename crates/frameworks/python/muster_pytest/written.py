@@ -1,31 +1,81 @@
-"""Options by which pytest writes files that the user wants afterwards. On a cluster, each worker writes its own."""
+"""Options by which pytest writes files that the user wants afterwards. On a cluster, they are joined or fetched."""
 
 from __future__ import annotations
 
 import importlib
+import os
+from typing import TYPE_CHECKING
 
-import pytest
+from muster_pytest import journal, together
 
-from muster_pytest import together
+if TYPE_CHECKING:
+    import pytest
 
-# Attributes of `config.option` of well-known plugins: those that need only the reports of tests, and others.
-JOINED = ("htmlpath", "json_report", "report_log")
-OTHERS = ("allure_report_dir", "cucumber_json_path", "benchmark_json", "benchmark_save", "benchmark_autosave")
+# Attributes of `config.option` of well-known plugins, each with the one that has the path.
+# These need only the reports of tests.
+JOINED = {"htmlpath": "htmlpath", "json_report": "json_report_file", "report_log": "report_log", "cucumber_json_path": "cucumber_json_path"}
+OTHERS = {
+    "allure_report_dir": "allure_report_dir",
+    "benchmark_json": "benchmark_json",
+    "benchmark_save": "benchmark_storage",
+    "benchmark_autosave": "benchmark_storage",
+}
+# For each kind of report, the setting of coverage.py that has its path.
+COVERAGE_PATHS = {"html": "html_dir", "json": "json_output", "lcov": "lcov_output", "xml": "xml_output"}
 # Older versions cannot add data under other paths.
 COVERAGE_MIN = (7, 0)
 
 
 def header(config: pytest.Config, one_process: bool) -> dict[str, object]:
-    """The fields `joins`, `joined` and `writes` of the listing (docs/runner-protocol.md)."""
+    """The fields of the listing that are about files (docs/runner-protocol.md)."""
     option = config.option
-    joined, others = ([together.name_of(config, dest) for dest in dests if getattr(option, dest, None)] for dests in (JOINED, OTHERS))
-    others += filter(None, [together.rewriting(config)])
+    joined, others = asked(config, JOINED), asked(config, OTHERS)
+    joined_paths, paths = [*joined.values()], [*others.values()]
+    if getattr(option, "htmlpath", None):
+        joined_paths.append(os.path.join(os.path.dirname(option.htmlpath), "assets"))
     measures = bool(getattr(option, "cov_source", None)) and not getattr(option, "no_cov", False)
     if measures:
-        joined += [f"--cov-report={kind}" for kind in option.cov_report or () if kind and not kind.startswith("term")]
-    if one_process or (measures and not can_add_coverage()):
-        return {"writes": joined + others}
-    return {"joins": measures or bool(joined), "joined": joined, "writes": others}
+        reports = coverage_reports(config)
+        joined |= reports
+        joined_paths += reports.values()
+    rewriting = together.rewriting(config)
+    return {
+        "joins": not one_process and (can_add_coverage() if measures else bool(joined) or has_listener(config)),
+        "joined": [*joined],
+        "joined_paths": [relative(config, path) for path in joined_paths],
+        "writes": [*others, *filter(None, [rewriting])],
+        "written": [relative(config, path) for path in paths],
+        "rewrites": bool(rewriting),
+    }
+
+
+def asked(config: pytest.Config, dests: dict[str, str]) -> dict[str, str]:
+    """Each of these options that is given, with its path."""
+    given = {dest: getattr(config.option, holder, "") for dest, holder in dests.items() if getattr(config.option, dest, None)}
+    return {together.name_of(config, dest): path_of(value) for dest, value in given.items()}
+
+
+def path_of(value: object) -> str:
+    """pytest-benchmark has an open file or a URL in place of a path."""
+    return str(getattr(value, "name", "") if hasattr(value, "write") else value).removeprefix("file://")
+
+
+def coverage_reports(config: pytest.Config) -> dict[str, str]:
+    kinds = {kind: path for kind, path in dict(config.option.cov_report or {}).items() if kind and not kind.startswith("term")}
+    settings = importlib.import_module("coverage").Coverage(config_file=config.option.cov_config).config if kinds else None
+    return {f"--cov-report={kind}": path or getattr(settings, COVERAGE_PATHS.get(kind, ""), "coverage.md") for kind, path in kinds.items()}
+
+
+def relative(config: pytest.Config, path: str) -> str:
+    """A worker that lists the tests has the project in another place."""
+    cwd = config.invocation_params.dir
+    return os.path.relpath(os.path.join(cwd, os.path.expanduser(os.path.expandvars(path))), cwd)
+
+
+def has_listener(config: pytest.Config) -> bool:
+    """Whether the suite or a plugin takes each report, most likely for a file or a summary of all tests."""
+    modules = (each.function.__module__ or "" for each in config.hook.pytest_runtest_logreport.get_hookimpls())
+    return any(not module.startswith(journal.INCURIOUS) for module in modules)
 
 
 def can_add_coverage() -> bool:

@@ -78,9 +78,18 @@ pub struct Header {
     /// Options whose files are written at that end.
     #[serde(deserialize_with = "or_default")]
     pub joined: Vec<String>,
+    /// The paths of these files, relative to `cwd`. Without a join, the workers write them.
+    #[serde(deserialize_with = "or_default")]
+    pub joined_paths: Vec<String>,
     /// Other options that write reports or snapshots. Empty if the listing process keeps the suite.
     #[serde(deserialize_with = "or_default")]
     pub writes: Vec<String>,
+    /// The paths that workers write for these options, relative to `cwd`.
+    #[serde(deserialize_with = "or_default")]
+    pub written: Vec<String>,
+    /// True if an option makes the tests write their expected results anew, anywhere in the project.
+    #[serde(deserialize_with = "or_default")]
+    pub rewrites: bool,
 }
 
 /// Options of pytest's own `junitxml` plugin. Options that are not set are empty.

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use muster_frameworks::described;
-use muster_frameworks::go::arguments::{Arguments, rewriting};
+use muster_frameworks::go::arguments::Arguments;
 use muster_frameworks::go::{GoError, Request, Stop, collect, detect};
 use muster_frameworks::programs::Tasks;
 use muster_proto::v1::{RunnerSpec, TestProgram};
@@ -21,7 +21,6 @@ use super::{CAPTURE_GO, Invocation, counted, failed};
 use crate::exit_code::Failure;
 use crate::host::ProjectDir;
 use crate::limits::{GO_COLLECTIONS_KEPT_MAX, GROWING_NEWS_MAX};
-use crate::report::sanitise;
 
 /// Environment variable in which Go also looks for flags.
 const FLAGS_VARIABLE: &str = "GOFLAGS";
@@ -85,15 +84,6 @@ pub(super) fn refuse_retries(words: &[OsString]) -> Result<(), Failure> {
     let fail_fast = Arguments::read(words).is_ok_and(|arguments| arguments.fail_fast);
     let why = "-failfast skips tests because of failures that --retries may undo: use --fail-fast, before the --";
     if fail_fast { Err(Failure::usage(why)) } else { Ok(()) }
-}
-
-/// Refuses a flag such as `-update`, for tests that run in a copy of the project.
-pub(super) fn refuse_rewriting(words: &[OsString]) -> Result<(), Failure> {
-    let Some(flag) = rewriting(words) else { return Ok(()) };
-    Err(Failure::usage(format!(
-        "{} would change only the workers' copies of the project: run without --cluster, or with --workspace none",
-        sanitise::line(flag)
-    )))
 }
 
 /// Returns true if `-v` is among these words.

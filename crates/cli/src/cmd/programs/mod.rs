@@ -5,6 +5,7 @@ pub(super) mod adapter;
 mod cargo;
 mod go;
 pub(super) mod growing;
+mod rewriting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -264,9 +265,7 @@ pub(super) fn still_there(tasks: Vec<TaskSpec>, now: Vec<TaskSpec>) -> (Vec<Task
 /// Same as for [`select`].
 pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result<Selected, Failure> {
     let (place, cwd) = (&draft.context.place, PathBuf::from(std::ffi::OsStr::from_bytes(&draft.options().cwd)));
-    if asked.framework == Framework::Go.name() && draft.copies_files() {
-        go::refuse_rewriting(&asked.words)?;
-    }
+    let rewrites = rewriting::asked_by(&asked, &draft.options().env).filter(|_| draft.copies_files());
     if matches!(draft.goal, Goal::Run { named: false, .. }) {
         draft.connect();
     }
@@ -280,6 +279,10 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
         Goal::Run { .. } => select(place, &cwd, asked, None).await?,
         Goal::Rerun { .. } => select_all(place, &cwd, asked, None).await?,
     };
+    if let Some((runner, option)) = selected.runner.as_mut().zip(rewrites) {
+        runner.writes.push(option);
+        selected.written.push(place.root.clone());
+    }
     draft.options().runner = selected.runner.take();
     Ok(selected)
 }

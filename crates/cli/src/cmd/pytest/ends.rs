@@ -20,6 +20,7 @@ use crate::host::{Reader, Session};
 use crate::limits::{FINISH_WAIT_MAX, FINISH_WAIT_SILENT};
 use crate::report::{Event, Reports, sanitise};
 use crate::signals::Interrupts;
+use crate::workspace::is_copied;
 
 /// Workers on which pytest has run tests of a run.
 #[derive(Debug, Default)]
@@ -32,8 +33,10 @@ pub(crate) struct SessionEnds {
     pub(crate) must_be_known: bool,
     /// Options of the run whose files stay on the workers.
     writes: Option<String>,
-    /// True if the workers delete their files after the run.
-    in_copies: bool,
+    /// True if the workers have copies of the project, from which files are fetched.
+    pub(crate) in_copy: bool,
+    /// True if they write these files outside their copies.
+    is_outside: bool,
     /// True if the workers keep their reports for a join, by this command or another one.
     can_be_joined: bool,
     /// Time since which this process hosts a run that it has taken over, in milliseconds since 1970.
@@ -47,7 +50,8 @@ impl SessionEnds {
     /// Creates the value for a run that another command has submitted.
     pub(crate) fn of(run: &RunSummary) -> Self {
         let can_be_joined = can_be_joined(run);
-        Self { can_be_joined, must_be_known: can_be_joined || can_fail(run), ..Self::default() }
+        let in_copy = is_copied(run.options.as_ref());
+        Self { can_be_joined, in_copy, must_be_known: can_be_joined || can_fail(run), ..Self::default() }
     }
 
     /// Returns true if the submitting command of this ended run did not get to join the reports of the workers.
@@ -68,8 +72,9 @@ impl SessionEnds {
             return;
         }
         if let Some(runner) = options.and_then(|options| options.runner.as_ref()).filter(|_| self.workers.is_empty()) {
-            self.writes = (!runner.writes.is_empty()).then(|| sanitise::line(&runner.writes.join(", ")).into_owned());
-            self.in_copies = runner.writes_in_copy;
+            let stay = !runner.writes.is_empty() && (runner.writes_in_copy || !self.in_copy);
+            self.writes = stay.then(|| sanitise::line(&runner.writes.join(", ")).into_owned());
+            self.is_outside = runner.writes_in_copy;
         }
         self.deaths.note(row);
         for attempt in &row.attempts {
@@ -110,10 +115,12 @@ impl SessionEnds {
 
     /// Returns a trouble if the files that the user asked for are lost, or cover only some of the tests.
     fn lost_files(&self) -> Option<Trouble> {
-        let options = self.writes.as_ref().filter(|_| self.in_copies || self.workers.len() > 1)?;
-        let what =
-            if self.in_copies { "stay on the workers, which delete them" } else { "cover one worker's tests each" };
-        let line = format!("the files for {options} {what}: run without --cluster, or without these options");
+        let options = self.writes.as_ref().filter(|_| self.is_outside || self.workers.len() > 1)?;
+        let what = match self.is_outside {
+            true => "stay on the workers: choose a path in the project",
+            false => "cover one worker's tests each: use --workspace snapshot",
+        };
+        let line = format!("the files for {options} {what}, or run without --cluster");
         Some(Trouble { code: INCOMPLETE, line })
     }
 

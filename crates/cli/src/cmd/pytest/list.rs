@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use muster_frameworks::pytest::listing::{Done, Header, Listing};
 use muster_frameworks::pytest::{self, GroupBy};
-use muster_proto::v1::{RunContext, RunOptions, TaskSpec};
+use muster_proto::v1::{RunContext, RunOptions, RunnerSpec, TaskSpec};
 
 use super::collect::collect;
 use super::collected::Collected;
@@ -22,7 +23,7 @@ use crate::cmd::selection::Selected;
 use crate::exit_code::{Failure, OK};
 use crate::host::ProjectDir;
 use crate::report::{Event, sanitise};
-use crate::workspace::Extra;
+use crate::workspace::{Extra, without_dots};
 
 /// Details of a suite that are not in the run's options. A rerun has none.
 #[derive(Default)]
@@ -55,10 +56,16 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     let mut headline = verdict::collected(&collected, &done);
     let is_whole_list = matches!(draft.goal, Goal::Run { .. });
     let writes = plan_end(draft, header).await?;
+    let (root, written) = (&draft.context.place.root, written(header, &options, &draft.context.place.root));
+    let is_lost = in_copy && written.iter().any(|path| !path.starts_with(root));
+    if !writes.is_empty() && (is_lost || !in_copy) {
+        let line = format!("WARNING each worker writes its own files for {}", sanitise::line(&writes.join(", ")));
+        draft.follow().await?.reporting.reports.tell(Event::Say(&line));
+    }
     if let Some(runner) = &mut draft.options().runner {
         pytest::expect_shape(runner, if is_whole_list { &header.shape } else { "" });
         pytest::expect_verdict_at_end(runner, header.end_can_fail);
-        (runner.writes_in_copy, runner.writes) = (in_copy && !writes.is_empty(), writes);
+        (runner.writes_in_copy, runner.writes) = (is_lost && !writes.is_empty(), writes);
     }
     if is_whole_list {
         draft.options().groups_pinned = group_by.is_pinned();
@@ -69,28 +76,36 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
         headline = format!("{} · {headline}", request.called.clone().unwrap_or_else(reported));
     }
     let imported = header.imported.iter().map(PathBuf::from).collect();
-    Ok(Selected { tasks, headline, imported, ..Selected::default() })
+    Ok(Selected { tasks, headline, imported, written, ..Selected::default() })
 }
 
-/// Decides whether pytest ends once for all workers of a cluster. Returns the options whose files will stay on the workers.
+/// Decides whether pytest ends once for all workers of a cluster. Returns the options whose files the workers write.
 async fn plan_end(draft: &mut Draft<'_>, header: &Header) -> Result<Vec<String>, Failure> {
     let place = draft.context.place.clone();
     let Some(runner) = draft.options().runner.as_mut().filter(|_| place.cluster.is_some()) else {
         return Ok(Vec::new());
     };
-    // This machine may have no Python if a worker has listed the tests.
-    let joins = header.joins && !runner.listed_by_worker;
+    let joins = joins(header, runner);
     pytest::expect_bundles(runner, joins);
     let writes = if joins { header.writes.clone() } else { [&header.joined[..], &header.writes].concat() };
     let options = draft.options().clone();
     let follow = draft.follow().await?;
     let context = context_of(&follow.run_id, &options);
     follow.ends.joint = joins.then(|| Joint { place, context, options: header.joined.clone() });
-    if !writes.is_empty() {
-        let line = format!("WARNING each worker writes its own files for {}", sanitise::line(&writes.join(", ")));
-        follow.reporting.reports.tell(Event::Say(&line));
-    }
     Ok(writes)
+}
+
+/// This machine may have no Python if a worker has listed the tests.
+fn joins(header: &Header, runner: &RunnerSpec) -> bool {
+    header.joins && !runner.listed_by_worker
+}
+
+/// Returns the paths that the workers write because of the run's options, as they are on this machine.
+fn written(header: &Header, options: &RunOptions, root: &Path) -> Vec<PathBuf> {
+    let cwd = Path::new(OsStr::from_bytes(&options.cwd));
+    let joined = header.joined_paths.iter().filter(|_| !options.runner.as_ref().is_some_and(|own| joins(header, own)));
+    let named = header.written.iter().chain(joined).map(|path| without_dots(&cwd.join(path)));
+    named.chain(header.rewrites.then(|| root.to_owned())).collect()
 }
 
 /// Has the suite loaded, with the environment and files that its tests will have.
@@ -122,7 +137,10 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
     if let Some(runner) = context.runner.as_mut().filter(|_| is_new_here) {
         quick::advise(&follow.session, &options, runner).await;
     }
-    collect(follow, context).await
+    let began = SystemTime::now();
+    let collected = collect(follow, context).await;
+    follow.fetch.listing = Some(began..SystemTime::now());
+    collected
 }
 
 /// Returns the tasks of an earlier run whose tests are listed, and the names of the missing ones.
