@@ -1,6 +1,6 @@
 """Each runner makes its own copy of a session fixture. Finds out whether a failure may come from another runner's copy.
 
-Runners tell each other by empty files, because a fixture may count or close descriptors. If those cannot be written, a failure is
+Runners tell each other by files, because a fixture may count or close descriptors. If those cannot be written, a failure is
 only checked like any other.
 """
 
@@ -11,6 +11,8 @@ import io
 import os
 import resource
 import select
+import signal
+import time
 import zlib
 from typing import TYPE_CHECKING, Any
 
@@ -22,8 +24,9 @@ if TYPE_CHECKING:
 # Tests may replace these.
 _open, _close, _rename, _unlink, _listdir, _access = os.open, os.close, os.rename, os.unlink, os.listdir, os.access
 _getpid, _poll, _usage, _FileIO = os.getpid, select.poll, resource.getrusage, io.FileIO
+_stat, _kill, _clock = os.stat, os.kill, time.clock_gettime
 POLL_MS = 20
-MADE = ".made"
+PREFIX, MADE, STUCK = "fixture-", ".made", "stuck-"
 
 
 def is_same_everywhere(fixture: pytest.FixtureDef[object], item: Any) -> bool:
@@ -51,10 +54,11 @@ class Copy:
     def __init__(self, directory: str, fixture: pytest.FixtureDef[object]) -> None:
         file = getattr(getattr(fixture.func, "__code__", None), "co_filename", "")
         self.directory, self.name = directory, fixture.argname
-        self.prefix = f"fixture-{zlib.crc32(os.fsencode(f'{file}::{self.name}')):08x}-"
+        self.prefix = f"{PREFIX}{zlib.crc32(os.fsencode(f'{file}::{self.name}')):08x}-"
         self.path = f"{directory}/{self.prefix}{_getpid()}"
         # Plugins keep their workers apart, and so does a fixture that asks for its worker.
         self.may_be_shared = gathering.is_own(fixture.func) and "worker_id" not in fixture.argnames
+        self.began = _clock(time.CLOCK_MONOTONIC)
         self.contacts = outside_contacts() if self.may_be_shared else set()
         with contextlib.suppress(OSError):
             _close(_open(self.path, os.O_WRONLY | os.O_CREAT, 0o600))
@@ -63,9 +67,15 @@ class Copy:
         self.may_be_shared = self.may_be_shared and is_made and not self.contacts.issuperset(outside_contacts())
         with contextlib.suppress(OSError):
             if is_made:
+                with _FileIO(self.path, "w") as file:
+                    file.write(b"%f" % (_clock(time.CLOCK_MONOTONIC) - self.began))
                 _rename(self.path, self.path + MADE)
             else:
                 _unlink(self.path)
+
+    def is_stuck(self) -> bool:
+        """Whether the template has found that it will not end."""
+        return _access(f"{self.directory}/{STUCK}{os.path.basename(self.path)}", os.F_OK)
 
     def others(self) -> list[str]:
         """The process ids of the other runners that have begun it, with MADE if that has worked."""
@@ -89,3 +99,26 @@ class Copy:
     def may_disturb(self, item: pytest.Item) -> bool:
         """Whether the test may have met the server or the database of another copy."""
         return self.may_be_shared and self.name in getattr(item, "fixturenames", ()) and bool(self.others())
+
+
+def end_stuck(directory: str) -> None:
+    """In the template: interrupts setups that take far longer than in another runner. They may wait for a server that cannot start."""
+    with contextlib.suppress(OSError, ValueError):
+        names = [name for name in _listdir(directory) if name.startswith(PREFIX)]
+        for name in (name for name in names if not name.endswith(MADE)):
+            fixture, _, pid = name.rpartition("-")
+            others = (other for other in names if other.startswith(fixture) and other != name + MADE)
+            made = [f"{directory}/{other}" for other in others if other.endswith(MADE)]
+            if made and _access(f"/proc/{pid}", os.F_OK) and is_overdue(f"{directory}/{name}", made):
+                _close(_open(f"{directory}/{STUCK}{name}", os.O_WRONLY | os.O_CREAT, 0o600))
+                _kill(int(pid), signal.SIGURG)
+
+
+def is_overdue(path: str, made: list[str]) -> bool:
+    """Runners may take turns under a lock, so the time counts from the newest copy."""
+    longest = 0.0
+    for other in made:
+        with _FileIO(other) as file:
+            longest = max(longest, float(file.readall()))
+    waited = _clock(time.CLOCK_REALTIME) - max(_stat(each).st_mtime for each in (path, *made))
+    return waited > limits.COPY_STUCK_S + limits.COPY_STUCK_TIMES * longest

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from types import FrameType
 
+    from muster_pytest.copies import Copy
+
 _signal, _kill, _Timer, _UnknownHost = signal.signal, signal.pthread_kill, threading.Timer, socket.gaierror
 
 TAKEN = frozenset((errno.EADDRINUSE, errno.EEXIST, errno.EBUSY))
@@ -89,6 +91,9 @@ class Waiting:
 
     active = False
 
+    def __init__(self, copy: Copy | None) -> None:
+        self.copy = copy
+
     def __enter__(self) -> None:
         Waiting.active = True
         self.main = threading.get_ident()
@@ -140,6 +145,9 @@ class Waiting:
         if self.timer is not None:
             self.timer = None
             raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
+        if self.copy is not None and self.copy.is_stuck():
+            # A loop that waits may catch any ordinary exception.
+            pytest.fail(f"the setup of {self.copy.name} takes far longer than in another slot", pytrace=False)
 
 
 def may_wait() -> bool:

@@ -43,6 +43,11 @@ BEFORE_ONE_S = 240
 TAKEN_S = 1.0
 # After a session fixture has failed: how long to wait whether another runner's setup of it works.
 COPY_WAIT_MS = 300_000
+# A setup is given up if it takes so many times as long as in another runner, and so many seconds more.
+COPY_STUCK_TIMES = 5
+COPY_STUCK_S = 20
+# How often the template looks for those.
+COPY_LOOK_MS = 1_000
 # A runner whose start and session fixtures took longer than this is not replaced by a new process.
 SETUPS_REPEATED_S = 0.5
 # The keeper recalls tests only behind one that takes longer than this.

@@ -316,7 +316,7 @@ class Plugin:
         began, copy = _monotonic(), None
         if not self.whole and self.context.directory and copies.is_same_everywhere(fixturedef, runner.item):
             copy = copies.Copy(self.context.directory, fixturedef)
-        with elsewhere.Waiting() if runner.has_others and elsewhere.may_wait() else contextlib.nullcontext():
+        with elsewhere.Waiting(copy) if runner.has_others and elsewhere.may_wait() else contextlib.nullcontext():
             raised = (yield).excinfo
         if fixturedef.scope == "session":
             runner.setups.add(_monotonic() - began, fixturedef)

@@ -5,7 +5,7 @@ import copy
 import os
 import time
 
-from muster_pytest import child, environment, forking, journal, terminal, wire
+from muster_pytest import child, copies, environment, forking, journal, limits, terminal, wire
 from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner, broken
 from muster_pytest.whole import FinishedSession, WholeSession
@@ -41,7 +41,10 @@ class Template:
             forking.flush_files(opened)
             self.connection.send({"type": "ready", "fork": True, "why": ""})
         while True:
-            message = self.connection.receive()
+            message = self.connection.receive(limits.COPY_LOOK_MS)
+            if message is None:
+                copies.end_stuck(self.context.directory)
+                continue
             kind = message.get("type")
             if kind == "finish":
                 self.finish(*records(self.session.config, self.context.directory))

@@ -1,6 +1,7 @@
 """A fixture that cannot be set up here, because another runner has its copy."""
 
 import os
+from pathlib import Path
 
 import pytest
 
@@ -42,6 +43,20 @@ def second_result(suite, keeper, refusal, scope="session", more=""):
 def test_session_fixture_works_in_another_runner(suite, keeper, refusal):
     result = second_result(suite, keeper, refusal)
     assert (result["outcome"], result.get("stop")) == ("elsewhere", None)
+
+
+def test_setup_that_waits_for_ever_gives_way(suite, keeper):
+    wait = "request.config.pluginmanager.get_plugin('muster').context.directory"
+    wait = f"open('waits', 'w').write({wait}); signal.pause()"
+    root = suite(test_a="import signal\n" + SHOP.format(scope="session", more="", refusal=wait))
+    (root / "gate").touch()
+    os.mkfifo(root / "waits")
+    names = keeper.load()
+    assert begin(keeper, 0, names[0]).until("result")["outcome"] == "passed"
+    second = begin(keeper, 1, names[1])
+    for path in Path((root / "waits").read_text()).glob("fixture-*"):
+        os.utime(path, (0, 0))
+    assert second.until("result")["outcome"] == "elsewhere"
 
 
 def test_parameter_may_be_the_reason_of_a_skip(suite, keeper):
