@@ -220,6 +220,8 @@ class Plugin:
         if role == "collect" and self.listing.tests:
             # By this, plugins know that they have nothing to report or to tidy.
             session.config.option.collectonly = True
+            # syrupy would still delete the snapshots of all tests, because none has used them.
+            vars(session.config.option).update(dict.fromkeys(together.rewriting_flags(session.config), False))
         if role == "collect" or (role == "template" and self.context.collect and not self.listing.tests):
             return True
         try:

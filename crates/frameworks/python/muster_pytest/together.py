@@ -58,10 +58,11 @@ def rewriting(config: pytest.Config) -> str:
         return f"--inline-snapshot={inline}"
     if getattr(option, "insta", None) not in (None, "auto", "update-none"):
         return f"--insta {option.insta}"
-    for dest, value in vars(option).items():
-        if value is True and REWRITES.search(dest):
-            return name_of(config, dest)
-    return ""
+    return next((name_of(config, dest) for dest in rewriting_flags(config)), "")
+
+
+def rewriting_flags(config: pytest.Config) -> list[str]:
+    return [dest for dest, value in vars(config.option).items() if value is True and REWRITES.search(dest)]
 
 
 def name_of(config: pytest.Config, dest: str) -> str:

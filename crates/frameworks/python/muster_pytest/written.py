@@ -6,7 +6,7 @@ import importlib
 import os
 from typing import TYPE_CHECKING
 
-from muster_pytest import journal, together
+from muster_pytest import environment, gathering, journal, together
 
 if TYPE_CHECKING:
     import pytest
@@ -35,9 +35,10 @@ def header(config: pytest.Config, one_process: bool) -> dict[str, object]:
         joined_paths.append(os.path.join(os.path.dirname(option.htmlpath), "assets"))
     measures = bool(getattr(option, "cov_source", None)) and not getattr(option, "no_cov", False)
     if measures:
-        reports = coverage_reports(config)
+        settings = importlib.import_module("coverage").Coverage(config_file=option.cov_config).config
+        reports = coverage_reports(config, settings)
         joined |= reports
-        joined_paths += reports.values()
+        joined_paths += [*reports.values(), settings.data_file]
     rewriting = together.rewriting(config)
     return {
         "joins": not one_process and (can_add_coverage() if measures else bool(joined) or has_listener(config)),
@@ -60,9 +61,8 @@ def path_of(value: object) -> str:
     return str(getattr(value, "name", "") if hasattr(value, "write") else value).removeprefix("file://")
 
 
-def coverage_reports(config: pytest.Config) -> dict[str, str]:
+def coverage_reports(config: pytest.Config, settings: object) -> dict[str, str]:
     kinds = {kind: path for kind, path in dict(config.option.cov_report or {}).items() if kind and not kind.startswith("term")}
-    settings = importlib.import_module("coverage").Coverage(config_file=config.option.cov_config).config if kinds else None
     return {f"--cov-report={kind}": path or getattr(settings, COVERAGE_PATHS.get(kind, ""), "coverage.md") for kind, path in kinds.items()}
 
 
@@ -75,7 +75,14 @@ def relative(config: pytest.Config, path: str) -> str:
 def has_listener(config: pytest.Config) -> bool:
     """Whether the suite or a plugin takes each report, most likely for a file or a summary of all tests."""
     modules = (each.function.__module__ or "" for each in config.hook.pytest_runtest_logreport.get_hookimpls())
-    return any(not module.startswith(journal.INCURIOUS) for module in modules)
+    return any(not module.startswith(journal.INCURIOUS) for module in modules) or reads_stats(config)
+
+
+def reads_stats(config: pytest.Config) -> bool:
+    """Whether the suite ends with a look at the reports that pytest's terminal has kept."""
+    ends = (gathering.unwrap(each.function) for name in gathering.ENDS for each in getattr(config.hook, name).get_hookimpls())
+    own = (end.__code__ for end in ends if end is not None and not environment.installed(end.__code__.co_filename))
+    return any("stats" in gathering.names_in(code) for code in own)
 
 
 def can_add_coverage() -> bool:

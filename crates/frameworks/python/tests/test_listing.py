@@ -182,6 +182,35 @@ def test_a_collecting_process_needs_no_keeper_and_exits(suite, keeper):
     assert process.printed.read_text() == ""
 
 
+def test_listing_alone_rewrites_no_snapshots(suite, keeper):
+    root = suite(
+        conftest="""
+        def pytest_addoption(parser): parser.addoption("--snapshot-update", action="store_true")
+        def pytest_sessionfinish(session): open("updates", "w").write(str(session.config.option.snapshot_update))
+        """,
+        test_a="def test_0(): pass\n",
+    )
+    process = keeper.spawn("collect", "--snapshot-update")
+    keeper.hear_list()
+    assert (keeper.said("header")["rewrites"], process.wait()) == (True, 0)
+    assert (root / "updates").read_text() == "False"
+
+
+@pytest.mark.parametrize(
+    ("hook", "joins"),
+    [
+        ("def pytest_runtest_logreport(): pass", True),
+        ("def pytest_terminal_summary(terminalreporter): len(terminalreporter.stats)", True),
+        ("def pytest_sessionfinish(): pass", False),
+    ],
+)
+def test_suite_that_reads_reports_is_joined(suite, keeper, hook, joins):
+    suite(conftest=hook, test_a="def test_0(): pass\n")
+    keeper.spawn("collect")
+    keeper.hear_list()
+    assert keeper.said("header")["joins"] is joins
+
+
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
