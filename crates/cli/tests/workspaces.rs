@@ -295,7 +295,7 @@ fn go_programs_are_sent_with_files() {
     }
     let rig = Rig::new(1, 1);
     rig.write("go.mod", "module example.org/sent\n\ngo 1.19\n");
-    rig.write("store/store.go", "package store\n");
+    rig.write("store/store.go", "package store\n\nfunc Unused() {}\n");
     rig.write("store/testdata/data.txt", "data\n");
     rig.write(
         "store/store_test.go",
@@ -326,6 +326,10 @@ fn go_programs_are_sent_with_files() {
     run("run").exits(0).says("4 selected = 4 passed").says("workspace: ").does_not_say("on the workers");
     run("run -- ./store -update").exits(0).says("updated 1 file from the workers: store/golden");
     assert_eq!(rig.sandbox.read("project/store/golden"), "new");
+    run("run --run-id c -- ./store -coverprofile=c.log").exits(0).says("updated 1 file from the workers: c.log");
+    assert!(rig.sandbox.read("project/c.log").starts_with("mode: set\nexample.org/sent/store/store.go:3."));
+    run("attach c").exits(0);
+    run("run -- -coverprofile=../c.log").exits(2).says("-coverprofile needs a path in the project");
 }
 
 #[test]

@@ -20,7 +20,7 @@ use muster_proto::v1::{GitSource, RunOptions, WorkspaceSpec};
 use crate::args::workspace::{How, WorkspaceArgs};
 use crate::exit_code::Failure;
 use crate::host::{ProjectDir, Session};
-pub(crate) use snapshot::{digest_of, without_dots};
+pub(crate) use snapshot::{digest_from, digest_of, without_dots};
 
 /// Files that tests need, although they may not be among those of the project.
 #[derive(Debug, Default)]

@@ -191,7 +191,10 @@ fn read(Found { path, meta, .. }: &Found) -> Result<What, Failure> {
 }
 
 pub(crate) fn digest_of(path: &Path) -> io::Result<(BlobDigest, u64)> {
-    let mut file = File::open(path)?;
+    digest_from(File::open(path)?)
+}
+
+pub(crate) fn digest_from(mut file: impl Read) -> io::Result<(BlobDigest, u64)> {
     let (mut sum, mut bytes, mut buffer) = (Sha256::new(), 0, vec![0; WORKSPACE_READ_BYTES]);
     loop {
         match file.read(&mut buffer) {

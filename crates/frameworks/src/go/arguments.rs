@@ -1,6 +1,7 @@
 //! Package patterns and flags for `go test`, in any order, as the user gives them after `--`.
 
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
 use super::pattern::{alternatives, split};
 use crate::refused::{Refused, refuse};
@@ -55,8 +56,8 @@ const REFUSED: [Refused; 17] = [
     ("-artifacts", "muster does not collect files that tests leave; use go test"),
     ("-h", "for the options of go test, run go help test"),
 ];
-/// Flags that make programs write files on the machine where they run.
-const WRITES: [&str; 6] = ["coverprofile", "cpuprofile", "memprofile", "blockprofile", "mutexprofile", "trace"];
+/// Flags that make programs write files on the machine where they run, beside the profile of coverage.
+const WRITES: [&str; 5] = ["cpuprofile", "memprofile", "blockprofile", "mutexprofile", "trace"];
 /// Flags that do not take the next argument as their value.
 const WITHOUT_VALUE: [&str; 17] = [
     "a",
@@ -172,6 +173,11 @@ impl Arguments {
         Ok(())
     }
 
+    /// Returns the file that `-coverprofile` names, if `go test` is started in `cwd`.
+    pub fn profile_in(&self, cwd: &Path) -> Option<PathBuf> {
+        Some(cwd.join(self.output_dir.as_deref().unwrap_or_default()).join(self.profile.as_ref()?))
+    }
+
     /// Refuses flags that cannot be obeyed if the tests run on other machines.
     ///
     /// # Errors
@@ -285,7 +291,7 @@ mod tests {
         let read = read("-v -count=1 -p 1 -timeout 30s -cover -coverprofile c.out -failfast ./a").expect("fine");
         assert_eq!(read.flags, ["-v", "-count=1", "-p", "1", "-timeout", "30s", "-cover", "-failfast"]);
         assert_eq!((read.verbose, read.at_once, read.profile.as_deref()), (true, Some(1), Some("c.out")));
-        assert!(read.refuse_on_cluster().expect_err("refused").contains("-coverprofile"));
+        assert!(read.refuse_on_cluster().expect_err("refused").contains("-p cannot"));
         assert!(!super::tests::read("-v=false").expect("fine").verbose);
     }
 

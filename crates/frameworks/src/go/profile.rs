@@ -21,9 +21,7 @@ pub(super) struct Profile {
 impl Profile {
     /// Returns the profile of a request, if it asks for one. `work` is a directory that exists while Go builds.
     pub(super) fn of(request: &Request<'_>, work: &Path) -> Option<Self> {
-        let arguments = request.arguments;
-        let dir = request.cwd.join(arguments.output_dir.as_deref().unwrap_or_default());
-        let path = dir.join(arguments.profile.as_ref()?).to_string_lossy().into_owned();
+        let path = request.arguments.profile_in(request.cwd)?.to_string_lossy().into_owned();
         let begun = request.goes_on && Path::new(&path).exists();
         Some(Self { path, gos: work.join("coverage"), begun: Mutex::new(begun) })
     }

@@ -1,7 +1,7 @@
 //! Compares a worker's version of a file with the one in the project, and puts it there.
 
 use std::fs::{self, File, Metadata, Permissions};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
@@ -19,14 +19,13 @@ const CODE: [&str; 4] = ["pth", "py", "pyc", "so"];
 /// Returns true if the project has this version. `None` stands for a deleted file; directories are never deleted.
 pub(super) fn has(path: &Path, version: Option<&WorkspaceFile>) -> bool {
     match (path.symlink_metadata(), version) {
-        (Ok(meta), Some(file)) => meta.is_file() && meta.len() == file.bytes && has_digest(path, file),
+        (Ok(meta), Some(file)) if meta.is_file() && meta.len() == file.bytes => {
+            digest_of(path).is_ok_and(|(digest, _)| digest.bytes() == &file.digest[..])
+        }
+        (Ok(_), Some(_)) => false,
         (Ok(meta), None) => meta.is_dir(),
         (Err(_), version) => version.is_none(),
     }
-}
-
-fn has_digest(path: &Path, file: &WorkspaceFile) -> bool {
-    digest_of(path).is_ok_and(|(digest, _)| digest.bytes() == &file.digest[..])
 }
 
 /// Returns true if the file got its content after this time. Empty files do not count: listing the tests creates some.
@@ -45,29 +44,24 @@ fn changed_at(meta: &Metadata) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::new(seconds, nanos)
 }
 
-/// Writes a file atomically. Its content begins at `offset` in `contents`.
+/// Writes a file atomically, with the content that `fill` gives it.
 pub(super) fn write(
     root: &Path,
     below: &Path,
-    file: &WorkspaceFile,
-    mut contents: &File,
-    offset: u64,
+    executable: bool,
+    fill: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> io::Result<()> {
     refuse_detours(root, below)?;
     let path = root.join(below);
     let dir = path.parent().unwrap_or(root);
     fs::create_dir_all(dir)?;
     // The umask applies to this mode.
-    let mode = Permissions::from_mode(if file.executable { 0o777 } else { 0o666 });
+    let mode = Permissions::from_mode(if executable { 0o777 } else { 0o666 });
     let mut new = tempfile::Builder::new().prefix(".muster-").permissions(mode).tempfile_in(dir)?;
     if let Ok(old) = path.metadata() {
         new.as_file().set_permissions(old.permissions())?;
     }
-    contents.seek(SeekFrom::Start(offset))?;
-    io::copy(&mut contents.take(file.bytes), new.as_file_mut())?;
-    if !has_digest(new.path(), file) {
-        return Err(io::Error::other("it arrived damaged"));
-    }
+    fill(new.as_file_mut())?;
     new.persist(path).map(drop).map_err(|failed| failed.error)
 }
 
@@ -91,27 +85,20 @@ fn refuse_detours(root: &Path, below: &Path) -> io::Result<()> {
 mod tests {
     use std::io::Write;
 
-    use sha2::{Digest, Sha256};
-
     use super::*;
 
-    fn put(root: &Path, below: &str, sent: &str) -> io::Result<()> {
-        let file = WorkspaceFile { digest: Sha256::digest("new").to_vec().into(), bytes: 3, executable: true };
-        let mut contents = tempfile::tempfile()?;
-        contents.write_all(sent.as_bytes())?;
-        write(root, Path::new(below), &file, &contents, 1)
+    fn put(root: &Path, below: &str) -> io::Result<()> {
+        write(root, Path::new(below), true, |file| file.write_all(b"new"))
     }
 
     #[test]
-    fn damaged_content_leaves_the_old_file() {
+    fn failed_write_leaves_the_old_file() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("a");
         fs::write(&path, "old").and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o600))).expect("ours");
-        for sent in ["-ne", "-now"] {
-            assert!(put(dir.path(), "a", sent).is_err());
-            assert_eq!(fs::read(&path).expect("it is there"), b"old");
-        }
-        put(dir.path(), "a", "-new-").expect("it is whole");
+        assert!(write(dir.path(), Path::new("a"), false, |_| Err(io::Error::other("full"))).is_err());
+        assert_eq!(fs::read(&path).expect("it is there"), b"old");
+        put(dir.path(), "a").expect("writable");
         assert_eq!(fs::read(&path).expect("it is there"), b"new");
         assert_eq!(path.metadata().expect("it is there").mode() & 0o777, 0o600);
         assert_eq!(fs::read_dir(dir.path()).expect("readable").count(), 1);
@@ -123,7 +110,7 @@ mod tests {
         fs::write(outside.path().join("kept"), "").expect("writable");
         std::os::unix::fs::symlink(outside.path(), dir.path().join("link")).expect("writable");
         for below in ["link", "link/a", "link/a/b", ".git/config", "sub/.GIT/config"] {
-            assert!(put(dir.path(), below, "-new").is_err(), "{below}");
+            assert!(put(dir.path(), below).is_err(), "{below}");
         }
         assert!(delete(dir.path(), Path::new("link/kept")).is_err());
         assert_eq!(fs::read_dir(outside.path()).expect("readable").count(), 1);

@@ -31,6 +31,8 @@ pub(super) struct Version<'a> {
 pub(super) struct Merged<'a> {
     /// What to write or delete.
     pub(super) steps: Vec<(PathBuf, Version<'a>)>,
+    /// The path of Go's profile of coverage with all its versions, if it is wanted.
+    pub(super) profile: Option<(PathBuf, Vec<Version<'a>>)>,
     /// Files that nobody has asked for.
     pub(super) unasked: Vec<PathBuf>,
     /// Files that differ between the workers. Each version gets its own name.
@@ -43,6 +45,8 @@ pub(super) struct Merged<'a> {
 pub(super) struct Target<'a> {
     pub(super) root: &'a Path,
     pub(super) wanted: &'a [Pattern],
+    /// The file to which Go's tests append their coverage.
+    pub(super) profile: Option<PathBuf>,
     /// While pytest listed the tests here.
     pub(super) listing: Option<Range<SystemTime>>,
     /// When the workers got their copy. Later edits are not in it.
@@ -56,6 +60,15 @@ pub(super) fn merge<'a>(lists: &'a Lists<'a>, workers: usize, target: &Target<'_
     let mut merged = Merged::default();
     for (below, mut versions) in by_path(lists) {
         let (path, first) = (target.root.join(below), versions[0].file);
+        let is_wanted = target.wanted.iter().any(|pattern| pattern.matches(below));
+        if target.profile.as_ref() == Some(&path) {
+            if is_wanted {
+                merged.profile = Some((below.to_owned(), versions));
+            } else if !local::is_newer(&path, target.copied_at) {
+                merged.unasked.push(below.to_owned());
+            }
+            continue;
+        }
         let is_alike = versions.iter().all(|version| version.file == first);
         if (is_alike && local::has(&path, first)) || target.joined_at.is_some_and(|at| local::is_newer(&path, at)) {
             continue;
@@ -63,8 +76,7 @@ pub(super) fn merge<'a>(lists: &'a Lists<'a>, workers: usize, target: &Target<'_
         // A worker may take a snapshot for unused only because its test ran elsewhere.
         let is_agreed = is_alike && (first.is_some() || versions.len() == workers);
         let is_report = || target.listing.as_ref().is_some_and(|listing| local::is_early_report(&path, listing));
-        if !(target.wanted.iter().any(|pattern| pattern.matches(below)) || is_agreed && first.is_some() && is_report())
-        {
+        if !(is_wanted || is_agreed && first.is_some() && is_report()) {
             merged.unasked.push(below.to_owned());
         } else if !is_agreed {
             merged.differing.push(below.to_owned());
@@ -108,8 +120,14 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         std::fs::write(dir.path().join("snapshot"), "").expect("writable");
         let wanted = [Pattern::literal(dir.path(), dir.path()).expect("it is inside")];
-        let target =
-            Target { root: dir.path(), wanted: &wanted, listing: None, copied_at: SystemTime::now(), joined_at: None };
+        let target = Target {
+            root: dir.path(),
+            wanted: &wanted,
+            profile: None,
+            listing: None,
+            copied_at: SystemTime::now(),
+            joined_at: None,
+        };
         let lists = Lists::from([("w1", vec![WorkspaceEntry { path: "snapshot".into(), what: None }])]);
         let counts = |merged: Merged<'_>| (merged.steps.len(), merged.differing.len());
         assert_eq!(counts(merge(&lists, 1, &target)), (1, 0));

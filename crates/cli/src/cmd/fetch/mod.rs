@@ -3,27 +3,32 @@
 //! A worker could send any file, such as a `conftest.py`. So muster writes only files that the user has asked for, and
 //! reports that pytest has begun here. The others are named.
 
+mod apply;
 mod download;
 mod local;
 mod merge;
 mod pattern;
+mod profile;
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::ops::Range;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use muster_frameworks::adapter::CONFIG;
 use muster_proto::v1::{Outcome, RunSummary, RunnerSpec, TaskRow};
 
+use super::programs::Invocation;
 use super::{Context, resolve};
 use crate::exit_code::Failure;
 use crate::host::{ProjectDir, Reader};
 use crate::limits::{CHANGES_UNASKED_WAIT_MAX, FINISH_WAIT_MAX};
 use crate::report::{Event, Reports, sanitise};
 use crate::workspace::{counted, shown};
-use merge::{Lists, Merged, Target, Version, merge};
+use download::Contents;
+use merge::{Lists, Merged, Target, merge};
 use pattern::Pattern;
 
 /// Which files a command wants, and from which workers.
@@ -100,19 +105,24 @@ impl Fetch {
         };
         let (lists, mut troubles) = self.lists(&mut reader, &run.run_id, is_needed).await;
         troubles.retain(|_| is_needed);
-        let root = &context.place.root;
-        let opened_at = SystemTime::UNIX_EPOCH + Duration::from_millis(run.opened_wall_ms);
-        let copied_at = self.sent_at.unwrap_or(opened_at);
-        let target =
-            Target { root, wanted: &self.wanted, listing: self.listing.clone(), copied_at, joined_at: self.joined_at };
-        let merged = merge(&lists, self.workers.len(), &target);
-        let (done, failed) = carry_out(&mut reader, &run.run_id, &lists, &merged.steps, root).await;
+        let merged = merge(&lists, self.workers.len(), &self.target(&context.place.root, run));
+        let contents = Contents { reader, run_id: &run.run_id, lists: &lists, files: BTreeMap::new() };
+        let (done, failed) = apply::all(&merged, contents, &context.place.root).await;
         if !done.is_empty() {
             reports.tell(Event::Say(&format!("updated {} from the workers: {}", counted(done.len()), names(&done))));
         }
         troubles.extend((!failed.is_empty()).then(|| format!("cannot fetch {}", resolve::some(failed.into_iter()))));
         troubles.extend(self.explain(context, &run.run_id, runner, &merged, reports));
         troubles
+    }
+
+    fn target<'a>(&'a self, root: &'a Path, run: &RunSummary) -> Target<'a> {
+        let profile = run.options.as_ref().and_then(|options| {
+            Invocation::of(options.runner.as_ref()?)?.profile(Path::new(OsStr::from_bytes(&options.cwd)))
+        });
+        let opened_at = SystemTime::UNIX_EPOCH + Duration::from_millis(run.opened_wall_ms);
+        let (listing, copied_at) = (self.listing.clone(), self.sent_at.unwrap_or(opened_at));
+        Target { root, wanted: &self.wanted, profile, listing, copied_at, joined_at: self.joined_at }
     }
 
     /// Also returns a line for each worker without a list.
@@ -166,34 +176,6 @@ impl Fetch {
 
 fn parse(place: &ProjectDir, base: &Path, origin: &str, text: &Path) -> Result<Pattern, Failure> {
     Pattern::new(&place.root, base, text).map_err(|why| Failure::usage(format!("{origin} '{}': {why}", shown(text))))
-}
-
-/// Returns the paths that were written or deleted, and a reason for each of the others.
-async fn carry_out(
-    reader: &mut Reader,
-    run_id: &str,
-    lists: &Lists<'_>,
-    steps: &[(PathBuf, Version<'_>)],
-    root: &Path,
-) -> (Vec<PathBuf>, Vec<String>) {
-    let (mut downloads, mut done, mut failed) = (BTreeMap::new(), Vec::new(), Vec::new());
-    for (below, Version { worker, file, offset }) in steps {
-        let result = match file {
-            None => local::delete(root, below).map_err(|error| error.to_string()),
-            Some(file) => {
-                if let Entry::Vacant(entry) = downloads.entry(worker) {
-                    entry.insert(download::contents(reader, run_id, worker, &lists[worker]).await);
-                }
-                let write = |contents| local::write(root, below, file, contents, *offset);
-                downloads[worker].as_ref().map_err(String::clone).and_then(|all| write(all).map_err(|e| e.to_string()))
-            }
-        };
-        match result {
-            Ok(()) => done.push(below.clone()),
-            Err(why) => failed.push(format!("{} ({})", shown(below), sanitise::line(&why))),
-        }
-    }
-    (done, failed)
 }
 
 fn names(paths: &[PathBuf]) -> String {

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use muster_frameworks::cargo::needed;
+use muster_frameworks::go::arguments::Arguments;
 use muster_frameworks::programs::{self, Listing};
 use muster_frameworks::{BATCH_PLUGIN, Framework, described};
 use muster_proto::Bytes;
@@ -25,6 +26,7 @@ use crate::exit_code::Failure;
 use crate::host::ProjectDir;
 use crate::out;
 use crate::report::{hints, sanitise};
+use crate::workspace::without_dots;
 
 /// Hidden command that takes the place of a test program, to find out how cargo starts it.
 pub(crate) const CAPTURE: &str = "capture";
@@ -47,6 +49,12 @@ pub(super) struct Invocation {
 }
 
 impl Invocation {
+    /// Returns the file that Go's `-coverprofile` names.
+    pub(super) fn profile(&self, cwd: &Path) -> Option<PathBuf> {
+        let arguments = (self.framework == Framework::Go.name()).then(|| Arguments::read(&self.words).ok())??;
+        arguments.profile_in(cwd).as_deref().map(without_dots)
+    }
+
     /// Returns the words for [`RunnerSpec::argv`]. The worker replaces them with its own runner.
     fn to_argv(&self) -> Vec<Bytes> {
         let how = match self {
@@ -266,6 +274,12 @@ pub(super) fn still_there(tasks: Vec<TaskSpec>, now: Vec<TaskSpec>) -> (Vec<Task
 pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result<Selected, Failure> {
     let (place, cwd) = (&draft.context.place, PathBuf::from(std::ffi::OsStr::from_bytes(&draft.options().cwd)));
     let rewrites = rewriting::asked_by(&asked, &draft.options().env).filter(|_| draft.copies_files());
+    let profile = asked.profile(&cwd).filter(|_| place.cluster.is_some());
+    if profile.as_ref().is_some_and(|path| !(draft.sends_files() && path.starts_with(&place.root))) {
+        return Err(Failure::usage(
+            "on a cluster, -coverprofile needs a path in the project, and --workspace snapshot",
+        ));
+    }
     if matches!(draft.goal, Goal::Run { named: false, .. }) {
         draft.connect();
     }
@@ -279,9 +293,13 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
         Goal::Run { .. } => select(place, &cwd, asked, None).await?,
         Goal::Rerun { .. } => select_all(place, &cwd, asked, None).await?,
     };
-    if let Some((runner, option)) = selected.runner.as_mut().zip(rewrites) {
-        runner.writes.push(option);
-        selected.written.push(place.root.clone());
+    // Each worker appends to its copy of the profile.
+    selected.needed.extend(profile.clone());
+    let writes =
+        [rewrites.map(|option| (option, place.root.clone())), profile.map(|path| ("-coverprofile".into(), path))];
+    for (option, path) in writes.into_iter().flatten() {
+        selected.runner.iter_mut().for_each(|runner| runner.writes.push(option.clone()));
+        selected.written.push(path);
     }
     draft.options().runner = selected.runner.take();
     Ok(selected)
