@@ -77,6 +77,7 @@ fn rewritten_results_come_back() {
     let Some(rig) = Rig::new(1, WRITES) else { return };
     rig.write("expected", "old");
     rig.write("unused", "old");
+    rig.write("muster.toml", "[workspace]\nfetch = ['other']");
     let done = rig.run("--run-id listed --collect worker -- --bless").exits(3);
     done.says("1 selected = 1 passed").says("the files for --bless are still on the workers");
     rig.muster("attach listed").exits(3);
@@ -105,7 +106,7 @@ fn run_that_loses_its_files_is_not_green() {
     rig.run("-- --allure=../outside").exits(3).says("the files for --allure stay on the workers");
     rig.run("--run-id a -- --allure=inside").exits(0);
     rig.workers.drain(..).for_each(|worker| drop(worker.kill()));
-    rig.muster("attach a").exits(3).says("cannot fetch the files of w1");
+    rig.muster("attach a").exits(3).says("cannot read the files that tests wrote on w1");
 }
 
 #[test]

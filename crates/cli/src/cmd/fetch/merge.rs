@@ -61,22 +61,21 @@ pub(super) fn merge<'a>(lists: &'a Lists<'a>, workers: usize, target: &Target<'_
     for (below, mut versions) in by_path(lists) {
         let (path, first) = (target.root.join(below), versions[0].file);
         let is_wanted = target.wanted.iter().any(|pattern| pattern.matches(below));
-        if target.profile.as_ref() == Some(&path) {
-            if is_wanted {
-                merged.profile = Some((below.to_owned(), versions));
-            } else if !local::is_newer(&path, target.copied_at) {
-                merged.unasked.push(below.to_owned());
-            }
+        if is_wanted && target.profile.as_ref() == Some(&path) {
+            merged.profile = Some((below.to_owned(), versions));
             continue;
         }
+        // A newer file here is a joined report, or an edit. Only an edit of a wanted file is a problem.
+        let replaced_at = if is_wanted { target.joined_at } else { Some(target.copied_at) };
         let is_alike = versions.iter().all(|version| version.file == first);
-        if (is_alike && local::has(&path, first)) || target.joined_at.is_some_and(|at| local::is_newer(&path, at)) {
+        if (is_alike && local::has(&path, first)) || replaced_at.is_some_and(|at| local::is_newer(&path, at)) {
             continue;
         }
         // A worker may take a snapshot for unused only because its test ran elsewhere.
         let is_agreed = is_alike && (first.is_some() || versions.len() == workers);
-        let is_report = || target.listing.as_ref().is_some_and(|listing| local::is_early_report(&path, listing));
-        if !(is_wanted || is_agreed && first.is_some() && is_report()) {
+        let is_begun_here = |listing| local::is_early_report(&path, listing);
+        let is_report = is_agreed && first.is_some() && target.listing.as_ref().is_some_and(is_begun_here);
+        if !(is_wanted || is_report) {
             merged.unasked.push(below.to_owned());
         } else if !is_agreed {
             merged.differing.push(below.to_owned());

@@ -35,6 +35,8 @@ use pattern::Pattern;
 #[derive(Debug, Default)]
 pub(crate) struct Fetch {
     wanted: Vec<Pattern>,
+    /// True if `wanted` has more than the project's settings, which know nothing of this run's options.
+    is_chosen: bool,
     workers: BTreeSet<String>,
     /// True if the workers have copies of the project. The summaries of a watch do not tell.
     pub(crate) in_copy: bool,
@@ -55,7 +57,7 @@ impl Fetch {
     /// A usage error if one is no valid glob, or is outside the project.
     pub(crate) fn new(place: &ProjectDir, patterns: &[PathBuf]) -> Result<Self, Failure> {
         let wanted = patterns.iter().map(|text| parse(place, &place.cwd, "--fetch", text));
-        Ok(Self { wanted: wanted.collect::<Result<_, _>>()?, ..Self::default() })
+        Ok(Self { wanted: wanted.collect::<Result<_, _>>()?, is_chosen: !patterns.is_empty(), ..Self::default() })
     }
 
     /// For a command that submits the run: adds the project's settings, and the paths that the tests were told to write.
@@ -68,6 +70,7 @@ impl Fetch {
             self.wanted.push(parse(place, &place.root, &format!("{CONFIG}: workspace.fetch:"), text.as_ref())?);
         }
         self.wanted.extend(written.iter().filter_map(|path| Pattern::literal(&place.root, path)));
+        self.is_chosen |= !written.is_empty();
         self.submits = true;
         Ok(())
     }
@@ -99,12 +102,27 @@ impl Fetch {
         if !(is_needed || self.submits) {
             return Vec::new();
         }
+        let troubles = self.bring(context, run, runner, is_needed, reports).await;
+        if is_needed {
+            return troubles;
+        }
+        troubles.iter().for_each(|line| reports.tell(Event::Say(&format!("WARNING {line}"))));
+        Vec::new()
+    }
+
+    async fn bring(
+        &self,
+        context: &Context,
+        run: &RunSummary,
+        runner: &RunnerSpec,
+        is_needed: bool,
+        reports: &mut Reports,
+    ) -> Vec<String> {
         let mut reader = match Reader::open(&context.place).await {
             Ok(reader) => reader,
-            Err(failure) => return Vec::from_iter(is_needed.then(|| format!("cannot fetch files: {failure}"))),
+            Err(failure) => return vec![format!("cannot read the files of the workers: {failure}")],
         };
         let (lists, mut troubles) = self.lists(&mut reader, &run.run_id, is_needed).await;
-        troubles.retain(|_| is_needed);
         let merged = merge(&lists, self.workers.len(), &self.target(&context.place.root, run));
         let contents = Contents { reader, run_id: &run.run_id, lists: &lists, files: BTreeMap::new() };
         let (done, failed) = apply::all(&merged, contents, &context.place.root).await;
@@ -132,7 +150,8 @@ impl Fetch {
         for worker in &self.workers {
             match download::list(reader, run_id, worker, until).await {
                 Ok(entries) => _ = lists.insert(worker, entries),
-                Err(why) => missing.push(sanitise::line(&format!("cannot fetch the files of {worker}: {why}")).into()),
+                Err(why) => missing
+                    .push(sanitise::line(&format!("cannot read the files that tests wrote on {worker}: {why}")).into()),
             }
         }
         (lists, missing)
@@ -151,7 +170,7 @@ impl Fetch {
         let again = format!("{attach} --fetch {}", way_to_root(&context.place));
         if !unasked.is_empty() {
             let (count, names) = (counted(unasked.len()), names(unasked));
-            if self.wanted.is_empty() && !runner.writes.is_empty() {
+            if !self.is_chosen && !runner.writes.is_empty() {
                 let options = sanitise::line(&runner.writes.join(", ")).into_owned();
                 troubles
                     .push(format!("the files for {options} are still on the workers: {names}; fetch them: {again}"));

@@ -56,7 +56,8 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     let mut headline = verdict::collected(&collected, &done);
     let is_whole_list = matches!(draft.goal, Goal::Run { .. });
     let writes = plan_end(draft, header).await?;
-    let (root, written) = (&draft.context.place.root, written(header, &options, &draft.context.place.root));
+    let root = &draft.context.place.root;
+    let written = written(header, &options, root);
     let is_lost = in_copy && written.iter().any(|path| !path.starts_with(root));
     if !writes.is_empty() && (is_lost || !in_copy) {
         let line = format!("WARNING each worker writes its own files for {}", sanitise::line(&writes.join(", ")));
