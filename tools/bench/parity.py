@@ -63,7 +63,7 @@ def run(ready: suites.Prepared, muster: list[str] | None, log: Path, limit_s: fl
     return Run(ended, ready.results(log, by_muster=muster is not None), ready.files())
 
 
-def compare(plain: tuple[Run, Run], ours: Run, with_files: bool) -> list[str]:
+def compare(plain: tuple[Run, Run], ours: Run) -> list[str]:
     """What a run of muster says other than both runs of the plain tool, a sentence for each kind."""
     first, second = plain
     found = []
@@ -76,7 +76,7 @@ def compare(plain: tuple[Run, Run], ours: Run, with_files: bool) -> list[str]:
         kinds.setdefault(ends, []).append(name)
     found += [f"{mine} instead of {theirs}: {some(names)}" for (theirs, mine), names in kinds.items()]
     touched = first.files.keys() | ours.files.keys()
-    steady = {name for name in touched if with_files and first.files.get(name) == second.files.get(name)}
+    steady = {name for name in touched if first.files.get(name) == second.files.get(name)}
     if files := sorted(name for name in steady if first.files.get(name) != ours.files.get(name)):
         found.append(f"other files afterwards: {some(files)}")
     if len(ours.ended.left_behind) > max(len(one.ended.left_behind) for one in plain):
@@ -111,7 +111,7 @@ def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float, on_clus
         return row
     argv = ready.on_cluster(muster, apart) if on_cluster or apart else ready.with_muster(muster)
     ours = run(ready, argv, logs[2], limit_s), run(ready, argv, logs[3], limit_s)
-    first, again = (compare(plain, one, with_files=not apart) for one in ours)
+    first, again = (compare(plain, one) for one in ours)
     both = [what for what in first if what in again]
     row.differs = both + [f"{what} (first run)" for what in first if what not in both]
     row.differs += [f"{what} (with history)" for what in again if what not in both]

@@ -158,14 +158,14 @@ class Prepared:
     def on_cluster(self, muster: str, apart: bool) -> list[str]:
         """The same tests with muster, on one worker for each slot. They run in `at`, so that their files can be compared.
 
-        With `apart`, the workers see neither the suite nor its build, and muster must send them."""
+        With `apart`, the workers see neither the suite nor its build, and muster must send them and fetch their files."""
         _, command, *words = self.with_muster(muster)
         del words[words.index("--slots") : words.index("--slots") + 2]
         start = [str(ON_CLUSTER), str(self.cluster), str(SLOTS), muster, command]
         if not apart:
             return [*start, "--workspace", "none", *words]
         shown = [f"SHOWN={self.python.parents[1]}"] if self.suite.tool == "pytest" else []
-        return ["env", f"HIDDEN={self.home.parent}", *shown, *start, *words]
+        return ["env", f"HIDDEN={self.home.parent}", *shown, *start, "--fetch", ".", *words]
 
     def results(self, log: Path, by_muster: bool) -> results.Results:
         """The results of the last run, from its report or from what it printed."""
