@@ -306,7 +306,11 @@ fn tests_get_their_own_flags() {
                  func TestMain(m *testing.M) { if m.Run() != 0 || rounds != 2 { os.Exit(1) } }\n\
                  func TestA(t *testing.T) { rounds++; if !*update || *db != \"pg\" { t.Fail() } }\n\
                  func TestB(t *testing.T) { t.Fail() }";
-    for (goflags, args) in [("", ". -update -db pg -count 2 -run A"), ("-count=2", ". -db=pg -update -run A")] {
+    for (goflags, args) in [
+        ("", ". -update -db pg -count 2 -run A"),
+        ("-count=2", ". -db=pg -update -run A"),
+        ("", ". -args -test.v -test.count 2 -db pg -update -test.run A"),
+    ] {
         let Some(done) = run_code(tests, goflags, args) else { return };
         done.exits(0).says("1 selected = 1 passed");
     }

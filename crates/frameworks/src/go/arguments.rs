@@ -112,6 +112,17 @@ pub fn program_flags(args: &[String]) -> impl Iterator<Item = &str> {
     })
 }
 
+/// Turns `-test.run X` into `-test.run=X`. Go does that itself, except after `-args`.
+pub(super) fn with_joined_values(args: Vec<String>) -> Vec<String> {
+    let (mut joined, mut words) = (Vec::new(), args.into_iter());
+    while let Some(word) = words.next() {
+        let name = word.strip_prefix("-test.").filter(|name| !name.contains('=') && !WITHOUT_VALUE.contains(name));
+        let value = name.and_then(|_| words.next());
+        joined.push(value.map_or_else(|| word.clone(), |value| format!("{word}={value}")));
+    }
+    joined
+}
+
 impl Arguments {
     /// Reads the arguments after `--`.
     ///

@@ -11,7 +11,7 @@ use std::thread;
 use muster_proto::Bytes;
 use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 
-use super::arguments::Arguments;
+use super::arguments::{Arguments, with_joined_values};
 use super::build::{self};
 use super::capture::{KEEP_VARIABLE, room};
 use super::listing;
@@ -128,6 +128,7 @@ impl<'a> Packages<'a> {
 
     /// Lists the tests of a package, and reports them.
     fn add(&self, mut start: Start) -> io::Result<()> {
+        start.args = with_joined_values(start.args);
         let selection = Arguments::of_program(&start.args);
         start.args.retain(|word| !is_replaced(word));
         self.profile.as_ref().map_or(Ok(()), Profile::begin)?;
