@@ -41,7 +41,7 @@ pub(super) struct Draft<'a> {
     private: BTreeSet<Bytes>,
     /// `None` once the workers can get the run's files.
     plan: Option<Plan>,
-    /// When that began.
+    /// The time at which this command began to send the run's files.
     sent_at: Option<SystemTime>,
     /// The session, until `follow` has it. Up to then, Ctrl-C ends muster together with a compiler that it started.
     pending: Option<PendingSession>,

@@ -74,7 +74,7 @@ class Copy:
                 _unlink(self.path)
 
     def is_stuck(self) -> bool:
-        """Whether the template has found that it will not end."""
+        """Whether the template has marked this setup as stuck."""
         return _access(f"{self.directory}/{STUCK}{os.path.basename(self.path)}", os.F_OK)
 
     def others(self) -> list[str]:

@@ -43,10 +43,10 @@ BEFORE_ONE_S = 240
 TAKEN_S = 1.0
 # After a session fixture has failed: how long to wait whether another runner's setup of it works.
 COPY_WAIT_MS = 300_000
-# A setup is given up if it takes so many times as long as in another runner, and so many seconds more.
+# A setup is interrupted after COPY_STUCK_TIMES times its duration in another runner, plus COPY_STUCK_S.
 COPY_STUCK_TIMES = 5
 COPY_STUCK_S = 20
-# How often the template looks for those.
+# Pause between the template's checks for such setups.
 COPY_LOOK_MS = 1_000
 # A runner whose start and session fixtures took longer than this is not replaced by a new process.
 SETUPS_REPEATED_S = 0.5

@@ -49,7 +49,7 @@ pub(super) struct Contents<'a> {
 }
 
 impl<'a> Contents<'a> {
-    /// Returns the content of a version that is no deletion.
+    /// Returns the content of one worker's version of a file.
     pub(super) async fn of(&mut self, version: &Version<'a>) -> io::Result<impl Read> {
         let worker = version.worker;
         if !self.files.contains_key(worker) {

@@ -29,7 +29,7 @@ pub(super) struct Version<'a> {
 /// All paths are relative to the project's root.
 #[derive(Default)]
 pub(super) struct Merged<'a> {
-    /// What to write or delete.
+    /// Files that will be written or deleted.
     pub(super) steps: Vec<(PathBuf, Version<'a>)>,
     /// The path of Go's profile of coverage with all its versions, if it is wanted.
     pub(super) profile: Option<(PathBuf, Vec<Version<'a>>)>,
@@ -47,11 +47,11 @@ pub(super) struct Target<'a> {
     pub(super) wanted: &'a [Pattern],
     /// The file to which Go's tests append their coverage.
     pub(super) profile: Option<PathBuf>,
-    /// While pytest listed the tests here.
+    /// The period in which pytest listed the tests here.
     pub(super) listing: Option<Range<SystemTime>>,
-    /// When the workers got their copy. Later edits are not in it.
+    /// The time at which the workers got their copy. Later edits are not in it.
     pub(super) copied_at: SystemTime,
-    /// When pytest began to write its files here, with the reports of all workers.
+    /// The time at which pytest began to join the reports of all workers here.
     pub(super) joined_at: Option<SystemTime>,
 }
 
@@ -71,7 +71,7 @@ pub(super) fn merge<'a>(lists: &'a Lists<'a>, workers: usize, target: &Target<'_
         if (is_alike && local::has(&path, first)) || replaced_at.is_some_and(|at| local::is_newer(&path, at)) {
             continue;
         }
-        // A worker may take a snapshot for unused only because its test ran elsewhere.
+        // A worker may delete a snapshot only because its test ran on another worker.
         let is_agreed = is_alike && (first.is_some() || versions.len() == workers);
         let is_begun_here = |listing| local::is_early_report(&path, listing);
         let is_report = is_agreed && first.is_some() && target.listing.as_ref().is_some_and(is_begun_here);

@@ -1,7 +1,7 @@
 //! Brings back the files that tests have written in the workers' copies of the project.
 //!
 //! A worker could send any file, such as a `conftest.py`. So muster writes only files that the user has asked for, and
-//! reports that pytest has begun here. The others are named.
+//! reports that pytest also wrote while it listed the tests. The others are only named.
 
 mod apply;
 mod download;
@@ -31,14 +31,14 @@ use download::Contents;
 use merge::{Lists, Merged, Target, merge};
 use pattern::Pattern;
 
-/// Which files a command wants, and from which workers.
+/// The files that a command wants, and the workers that may have them.
 #[derive(Debug, Default)]
 pub(crate) struct Fetch {
     wanted: Vec<Pattern>,
-    /// True if `wanted` has more than the project's settings, which know nothing of this run's options.
+    /// True if `--fetch` or an option of the tests has named files. `muster.toml` alone does not count.
     is_chosen: bool,
     workers: BTreeSet<String>,
-    /// True if the workers have copies of the project. The summaries of a watch do not tell.
+    /// True if the workers have copies of the project. Watch events leave out the workspace.
     pub(crate) in_copy: bool,
     /// True for `muster run` and `muster rerun`, which work in the run's own project.
     submits: bool,

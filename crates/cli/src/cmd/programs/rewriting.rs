@@ -5,7 +5,7 @@ use muster_proto::v1::EnvVar;
 
 use super::Invocation;
 
-/// Variables of snapshot libraries, each with the values that ask for it. Without values, all but those of `OFF` do.
+/// Variables of snapshot libraries, each with the values that turn updates on. An empty list means all but `OFF`.
 const VARIABLES: [(&str, &[&str]); 10] = [
     ("BLESS", &[]),
     ("INSTA_UPDATE", &["1", "always", "force", "new", "unseen"]),
@@ -20,7 +20,7 @@ const VARIABLES: [(&str, &[&str]); 10] = [
 ];
 const OFF: [&str; 3] = ["", "0", "false"];
 
-/// Returns the flag or the variable that asks for it.
+/// Returns the flag or the variable that turns updates on.
 pub(super) fn asked_by(asked: &Invocation, env: &[EnvVar]) -> Option<String> {
     let flag = go::arguments::rewriting(&asked.words).filter(|_| asked.framework == Framework::Go.name());
     flag.or_else(|| env.iter().find_map(variable)).map(str::to_owned)
