@@ -44,6 +44,8 @@ run: tests may have changed either.
     added.py        tests that plugins add while others run
     again.py        tests that plugins run again
     elsewhere.py    tests whose fixture only another runner can have
+    ports.py        tests that take turns with a port
+    peers.py        ... and servers that several runners use
     outcome.py      from pytest's reports to one result
     output.py       what a person should read of a test
 

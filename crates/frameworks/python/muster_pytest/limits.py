@@ -41,6 +41,9 @@ BEFORE_S = 60
 BEFORE_ONE_S = 240
 # How long the setup of a fixture may go on when a thread of it could not have its port, since another runner has it.
 TAKEN_S = 1.0
+# How long a test waits for ports that other tests use, and which share of its time limit at most.
+PORT_WAIT_S = 60
+PORT_WAIT_SHARE = 0.1
 # After a session fixture has failed: how long to wait whether another runner's setup of it works.
 COPY_WAIT_MS = 300_000
 # A setup is interrupted after COPY_STUCK_TIMES times its duration in another runner, plus COPY_STUCK_S.

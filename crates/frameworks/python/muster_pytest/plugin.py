@@ -318,7 +318,8 @@ class Plugin:
         began, copy = _monotonic(), None
         if not self.whole and self.context.directory and copies.is_same_everywhere(fixturedef, runner.item):
             copy = copies.Copy(self.context.directory, fixturedef)
-        with elsewhere.Waiting(copy) if runner.has_others and elsewhere.may_wait() else contextlib.nullcontext():
+        waiting = elsewhere.Waiting(copy) if runner.has_others and elsewhere.may_wait() else contextlib.nullcontext()
+        with waiting, runner.ports.paused() if fixturedef.scope == "session" else contextlib.nullcontext():
             raised = (yield).excinfo
         if fixturedef.scope == "session":
             runner.setups.add(_monotonic() - began, fixturedef)

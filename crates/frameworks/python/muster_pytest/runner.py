@@ -18,6 +18,7 @@ from muster_pytest.added import Added
 from muster_pytest.checks import Checks
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
 from muster_pytest.listing import Stand
+from muster_pytest.ports import Ports
 from muster_pytest.setups import Setups
 from muster_pytest.watchdog import Watchdog
 
@@ -103,6 +104,8 @@ class Runner:
         self.idle = Idle(session.config)
         self.setups = Setups(self.idle)
         self.added = Added(session)
+        self.ports = Ports(context.slot)
+        self.has_siblings = context.slots > 1
         self.words = self.captured = self.watchdog = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
@@ -217,6 +220,8 @@ class Runner:
         test = self.tests.get(entry["item"])
         if test is not None and not self.checks.has_begun:
             self.checks.begin(entry)
+        if self.has_siblings and self.context.directory:
+            self.ports.start(self.config, self.context.directory, entry.get("timeout_ms", 0))
         if entry.get("in_order") and test is not None:
             self.run_before(entry, test)
             self.used = usage()
@@ -291,7 +296,7 @@ class Runner:
         self.tear_down_before(item)
         began = _monotonic()
         try:
-            self.config.hook.pytest_runtest_protocol(item=item, nextitem=self.next_item(item))
+            self.run_protocol(item, self.next_item(item))
             if _monotonic() - began > limits.RECALL_S:
                 self.hear_all()
         except self.endings as ending:
@@ -307,7 +312,8 @@ class Runner:
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
             self.leave()
             return {**result, "outcome": "elsewhere"}, ""
-        collided = collided or (result["outcome"] == "failed" and any(copy.may_disturb(item) for copy in self.copies))
+        if result["outcome"] == "failed":
+            collided = collided or self.ports.may_have_collided() or any(copy.may_disturb(item) for copy in self.copies)
         self.checks.sequence.took(entry["item"], _monotonic() - began)
         if not has_exited:
             self.checks.judge(entry, item, result, collided, _monotonic() - began)
@@ -331,6 +337,13 @@ class Runner:
             self.checks.note_pass(entry, item)
         return result, text
 
+    def run_protocol(self, item: pytest.Item, following: object) -> None:
+        self.ports.begin(item)
+        try:
+            self.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
+        finally:
+            self.ports.end()
+
     def leave(self):
         self.leaving = True
         self.given.clear()
@@ -353,7 +366,7 @@ class Runner:
                 break
             seconds = self.checks.sequence.add(each)
             try:
-                self.config.hook.pytest_runtest_protocol(item=test, nextitem=following)
+                self.run_protocol(test, following)
             except self.endings as ending:
                 self.cut_short(test, ending)
             self.checks.sequence.restore(each, seconds)
@@ -429,6 +442,7 @@ class Runner:
     def give_back(self):
         """Tears everything down. What fails now can be no test's any more."""
         call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(None), "teardown")
+        self.ports.release(keep_servers=False)
         if call.excinfo is not None:
             self.leftover_failed = True
             sys.__stderr__.write(f"error in the teardown after the last test:\n{call.excinfo.getrepr()}\n")

@@ -47,7 +47,7 @@ class WholeSession(Runner):
         self, session: pytest.Session, context: Context, tests: dict[str, pytest.Item], connection: Connection
     ) -> None:
         super().__init__(session, context, tests, NoJournal())
-        self.connection = connection
+        self.connection, self.has_siblings = connection, False
         # Those of the suite itself: Python waits for them when it exits.
         self.output = capture.Moved(session.config, context.stdio)
         capture.write_through()

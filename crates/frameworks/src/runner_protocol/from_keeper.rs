@@ -92,6 +92,9 @@ pub struct Item {
     /// The runner may answer that the test must run elsewhere.
     #[serde(default, skip_serializing_if = "is_default")]
     pub others: bool,
+    /// Time after which the keeper stops the test; 0 = never.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub timeout_ms: u64,
     /// Value of `TRACEPARENT` while the test runs alone.
     #[serde(default, skip_serializing_if = "is_default")]
     pub traceparent: Option<String>,

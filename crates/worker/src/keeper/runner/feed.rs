@@ -182,6 +182,7 @@ impl Keeper {
                     settled,
                     confirms,
                     others,
+                    timeout_ms: start.timeout_ms,
                     traceparent,
                 }
             })
