@@ -1,8 +1,12 @@
 """Plugins that run a test again when it has failed, within one execution of muster's."""
 
+import sys
+
 import pytest
 
 PLUGINS = ("rerunfailures", "pytest_rerunfailures", "flaky", "flaky.flaky_pytest_plugin")
+# True if pytest-rerunfailures starts a server for the workers of pytest-xdist.
+HAS_SERVER = "HAS_PYTEST_HANDLECRASHITEM"
 
 
 class Attempts:
@@ -21,3 +25,21 @@ class Attempts:
 def watch(config, runner):
     if any(config.pluginmanager.hasplugin(name) for name in PLUGINS):
         config.pluginmanager.register(Attempts(runner), "muster_attempts")
+
+
+class ServerOff:
+    """Keeps pytest-rerunfailures from starting its server, a thread that would forbid forking. It is for crashes, which muster handles."""
+
+    def __init__(self) -> None:
+        module = sys.modules.get("pytest_rerunfailures")
+        self.module = module if getattr(module, HAS_SERVER, False) else None
+        self.set(False)
+
+    def set(self, value: bool) -> None:
+        if self.module is not None:
+            setattr(self.module, HAS_SERVER, value)
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_sessionstart(self) -> None:
+        """The plugin is configured, and the suite may read the variable."""
+        self.set(True)

@@ -3,7 +3,6 @@
 import contextlib
 import json
 import os
-import sys
 from time import monotonic as _monotonic
 
 import pytest
@@ -108,10 +107,7 @@ class Plugin:
             raise
         if self.context.role != "runner":
             self.watch.watch_option(config.option)
-        rerun = sys.modules.get("pytest_rerunfailures")
-        if rerun is not None:
-            # Its server, which remembers tests that crashed, is a thread: crashes are muster's.
-            rerun.HAS_PYTEST_HANDLECRASHITEM = False
+        config.pluginmanager.register(again.ServerOff(), "muster_server_off")
         if not config.pluginmanager.hasplugin("xdist"):
             config.addinivalue_line("markers", "xdist_group(name): tests of one group run in one worker.")
             config.pluginmanager.add_hookspecs(fixtures.Hooks)

@@ -169,9 +169,10 @@ def test_a_test_that_may_run_again_keeps_its_time_limit(suite, keeper):
 def test_rerunfailures_with_xdist_does_not_forbid_forking(suite, keeper):
     pytest.importorskip("pytest_rerunfailures")
     pytest.importorskip("xdist")
-    suite(test_a="def test_0(): pass\n")
-    keeper.run_all("-p", "xdist", "-p", "pytest_rerunfailures", "--reruns=1")
+    suite(test_a="from pytest_rerunfailures import HAS_PYTEST_HANDLECRASHITEM as HAS\ndef test_0(): assert HAS\n")
+    runner = keeper.run_all("-p", "xdist", "-p", "pytest_rerunfailures", "--reruns=1")
     assert keeper.said("done")["fork"]
+    assert runner.results["test_a.py::test_0"]["outcome"] == "passed"
 
 
 def test_asynchronous_tests_run(suite, keeper):
