@@ -9,6 +9,7 @@ import pytest
 from muster_pytest import bundle, capture, environment, opened, processes, shutdown, wire
 from muster_pytest.heap import Heap
 from muster_pytest.plugin import Plugin
+from muster_pytest.twins import Twins
 
 _exit = os._exit
 # Of pytest: an error inside it.
@@ -28,12 +29,11 @@ def run(arguments):
     """Runs pytest with `arguments` in the role that the environment names. The exit code; a runner does not return."""
     context = environment.take()
     _hidden = hide()
-    here = os.getcwd()
-    if here not in sys.path:
-        sys.path.append(here)
+    twins = Twins()
+    twins.follow_arguments(arguments)
     script = os.path.join(os.path.dirname(sys.executable), "pytest")
     sys.argv = [script if os.path.exists(script) else "pytest", *arguments]
-    plugin = Plugin(context)
+    plugin = Plugin(context, twins)
     # Exit handlers run in reverse order, so those of the suite come before this one.
     atexit.register(exit_quickly, plugin.watch.opened)
     try:

@@ -22,8 +22,9 @@ class Plugin:
     # By which pytest knows it.
     __name__ = "muster"
 
-    def __init__(self, context):
+    def __init__(self, context, twins):
         self.context = context
+        self.twins = twins
         self.wishes = options.Wishes()
         self.listener = Listener(context.collect)
         self.watch = environment.Watch()
@@ -71,6 +72,7 @@ class Plugin:
         options.accept_distribution(early_config, parser)
         known = early_config.known_args_namespace
         options.neutralise_distribution(known, self.wishes)
+        self.twins.follow_options(early_config)
         if self.context.role == "collect":
             known.no_cov = True
         elif self.context.role == "runner":
@@ -246,6 +248,7 @@ class Plugin:
         if self.context.role == "collect":
             more = {"shape": shape.of(listing.tests), "imported": imported.files()}
             more |= written.header(session.config, bool(listing.one_process))
+        listing.lines += self.twins.lines()
         listener.send(listing.header(self.wishes) | more)
         tests = 0
         if not failed:
