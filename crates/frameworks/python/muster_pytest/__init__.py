@@ -56,7 +56,7 @@ run: tests may have changed either.
     bundle.py       ... and on a cluster, a process of the submitting command gives it what all workers left
     capture.py      captured output in files that outlive the process
     terminal.py     pytest's terminal reporter, kept quiet
-    old_folders.py  pytest's cleanup of earlier runs, one session at a time
+    old_folders.py  pytest's cleanup of earlier runs
     measure.py      pytest-cov
     fixtures.py     in place of pytest-xdist, where it is not installed
 """

@@ -5,7 +5,7 @@ import copy
 import os
 import time
 
-from muster_pytest import child, copies, environment, forking, journal, limits, terminal, wire
+from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, terminal, wire
 from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner, broken
 from muster_pytest.whole import FinishedSession, WholeSession
@@ -40,10 +40,13 @@ class Template:
         else:
             forking.flush_files(opened)
             self.connection.send({"type": "ready", "fork": True, "why": ""})
+        emptying = iter(()) if whole else old_folders.emptying(self.session.config)
         while True:
             message = self.connection.receive(limits.COPY_LOOK_MS)
             if message is None:
                 copies.end_stuck(self.context.directory)
+                message = next(filter(None, (self.connection.receive(0) for _ in emptying)), None)
+            if message is None:
                 continue
             kind = message.get("type")
             if kind == "finish":

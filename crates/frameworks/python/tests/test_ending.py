@@ -1,5 +1,6 @@
 """The end of a run: what pytest and its plugins learn of what runners did, and what is printed."""
 
+import getpass
 import json
 
 
@@ -177,8 +178,9 @@ def test_old_directories_are_deleted_under_a_lock(suite, keeper, tmp_path):
         conftest="""
         import fcntl, os, _pytest.pathlib
         def look(root, *_):
-            try: fcntl.flock(os.open(root, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+            try: fcntl.flock(descriptor := os.open(root, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError: open("locked", "w").close()
+            os.close(descriptor)
             return []
         _pytest.pathlib.cleanup_candidates = look
         """,
@@ -186,3 +188,15 @@ def test_old_directories_are_deleted_under_a_lock(suite, keeper, tmp_path):
     )
     assert keeper.share(slots=1, env={"PYTEST_DEBUG_TEMPROOT": str(tmp_path)})[0] == 0
     assert (folder / "locked").exists()
+
+
+def test_old_directories_are_emptied_while_tests_run(suite, keeper, tmp_path):
+    root = tmp_path / f"pytest-of-{getpass.getuser()}"
+    for number in range(4):
+        (root / f"pytest-{number}/test").mkdir(parents=True)
+        (root / f"pytest-{number}/test/data").touch()
+    (root / "pytest-0/.lock").touch()
+    (root / "pytest-1/test/link").symlink_to(root / "pytest-2/test")
+    suite(test_a=f"import os, time\ndef test_0():\n    while os.path.exists('{root}/pytest-1/test/data'): time.sleep(0.01)")
+    assert keeper.share(slots=1, env={"PYTEST_DEBUG_TEMPROOT": str(tmp_path)})[0] == 0
+    assert sorted(path.parent.parent.name for path in root.glob("*/test/data")) == ["pytest-0", "pytest-2", "pytest-3"]
