@@ -163,6 +163,7 @@ fn selection_matches_cargo_test() {
     };
     let only = ["--", "-p", "alpha", "--features", "extra", "--lib", "--", "--skip", "panic", "feature", "adds"];
     assert_eq!(names(&only), ["alpha tests::adds", "alpha tests::only_with_the_feature"]);
+    assert_eq!(names(&["--", "-p", "alpha", "--lib", "--", "--", "adds", "--list"]), ["alpha tests::adds"]);
     let ignored = ["--", "-p", "alpha", "--lib", "--", "--ignored"];
     assert_eq!(names(&ignored), ["alpha tests::ignored"]);
     assert_eq!(project.ends()["alpha tests::ignored"].result, "failed", "it was asked for");

@@ -46,7 +46,7 @@ impl Arguments {
         let mut cargo = cargo.into_iter().filter(|word| word != "--no-fail-fast").collect();
         let short_messages = take_message_format(&mut cargo)?;
         let mut value_follows = false;
-        for word in &harness {
+        for word in harness.iter().take_while(|word| *word != "--") {
             if !std::mem::take(&mut value_follows) {
                 refuse(&option_of(word), &HARNESS_REFUSED)?;
                 value_follows = super::harness_words::takes_value(&word.to_string_lossy());

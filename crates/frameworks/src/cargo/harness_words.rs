@@ -16,8 +16,14 @@ pub(super) fn takes_value(word: &str) -> bool {
     WITH_VALUE.contains(&word)
 }
 
+/// Splits the arguments before a `--`. The harness takes all words after it for filters, so options must come first.
+pub(super) fn split_options(args: &[String]) -> (&[String], &[String]) {
+    args.split_at(args.iter().position(|word| word == "--").unwrap_or(args.len()))
+}
+
 /// Returns the arguments without those that only change the harness's own output, which muster reads.
 pub(super) fn kept(args: &[String]) -> Vec<String> {
+    let (args, last) = split_options(args);
     let (mut kept, mut args) = (Vec::new(), args.iter());
     while let Some(word) = args.next() {
         let next = if takes_value(word) { args.next() } else { None };
@@ -26,7 +32,7 @@ pub(super) fn kept(args: &[String]) -> Vec<String> {
             kept.extend(std::iter::once(word).chain(next).cloned());
         }
     }
-    kept
+    [&kept, last].concat()
 }
 
 /// Arguments of a program, sorted by purpose.
@@ -44,13 +50,16 @@ pub struct Words {
     pub no_capture: bool,
     /// Other arguments for running the tests.
     pub others: Vec<String>,
+    /// A `--` and the words after it: filters for the harness, or arguments that the tests read themselves.
+    pub last: Vec<String>,
 }
 
 impl Words {
     /// Reads the arguments with which a program was started. Arguments that only change the harness's own output are
     /// left out.
     pub fn read(args: &[String]) -> Self {
-        let (mut words, mut args) = (Self::default(), args.iter());
+        let (args, last) = split_options(args);
+        let (mut words, mut args) = (Self { last: last.to_vec(), ..Self::default() }, args.iter());
         while let Some(word) = args.next() {
             let (option, own) =
                 word.split_once('=').map_or((word.as_str(), None), |(option, value)| (option, Some(value)));
@@ -68,6 +77,12 @@ impl Words {
             }
         }
         words
+    }
+
+    /// Returns [`Self::last`] for a call that names its tests: without the filters before the tests' own options.
+    pub fn last_without_filters(&self) -> Vec<String> {
+        let own: Vec<_> = self.last.iter().skip(1).skip_while(|word| !word.starts_with('-')).collect();
+        self.last.first().filter(|_| !own.is_empty()).into_iter().chain(own).cloned().collect()
     }
 }
 

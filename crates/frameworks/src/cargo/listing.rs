@@ -6,6 +6,7 @@ use std::process::Command;
 
 use super::CargoError;
 use super::capture::Start;
+use super::harness_words::split_options;
 use super::manifest::Harness;
 use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
 use crate::process::{self, Answer};
@@ -59,11 +60,12 @@ fn ask(asked: &ListCommand<'_>, args: &[String], log: Option<&Path>) -> Result<A
     let fail = |why: String| CargoError::Listing { program: argv.join(" "), why };
     let (program, own) = argv.split_first().ok_or_else(|| fail("it has no name".into()))?;
     let mut command = Command::new(program);
-    command.args(own).args(args).args(["--list", "--format", "terse"]);
+    let (options, last) = split_options(args);
+    command.args(own).args(options).args(["--list", "--format", "terse"]);
     if let Some(log) = log {
         command.arg("--logfile").arg(log);
     }
-    command.current_dir(&start.cwd).env_clear().envs(start.env.iter().map(|(key, value)| (key, value)));
+    command.args(last).current_dir(&start.cwd).env_clear().envs(start.env.iter().map(|(key, value)| (key, value)));
     process::ask(&mut command, LIST_ANSWER_MAX, LIST_BYTES_MAX).map_err(|error| fail(error.to_string()))
 }
 

@@ -54,6 +54,7 @@ impl Call {
             program.env.push((NOCAPTURE_VARIABLE.to_owned(), "0".to_owned()));
         }
         let all = matches!(scope, Scope::Together { .. }) && names.len() as u64 == u64::from(program.tests);
+        let last = if all { words.last.clone() } else { words.last_without_filters() };
         let mut args = if all { words.selecting } else { names.iter().map(|name| (*name).to_owned()).collect() };
         if !all {
             args.push("--exact".to_owned());
@@ -86,6 +87,7 @@ impl Call {
         if shows_output {
             args.push(if uncaptured { "--nocapture" } else { "--show-output" }.to_owned());
         }
+        args.extend(last);
         Self { program, args, threads, shows_output, uncaptured, all }
     }
 }
@@ -110,6 +112,15 @@ mod tests {
         assert_eq!((all.threads, all.shows_output), (4, false));
         let some = call(&["a"], &[], &["a2"], TOGETHER);
         assert_eq!(some.args, ["a2", "--exact", "--logfile", "/log", "--test-threads=4"]);
+    }
+
+    #[test]
+    fn words_after_two_dashes_stay_last() {
+        let words = ["--", "a", "--db", "-q"];
+        let all = call(&words, &[], &["a1", "a2"], TOGETHER);
+        assert_eq!(all.args, ["--logfile", "/log", "--test-threads=4", "--", "a", "--db", "-q"]);
+        let some = call(&words, &[], &["a2"], TOGETHER);
+        assert_eq!(some.args, ["a2", "--exact", "--logfile", "/log", "--test-threads=4", "--", "--db", "-q"]);
     }
 
     #[test]

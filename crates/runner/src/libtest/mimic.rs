@@ -64,7 +64,8 @@ pub(super) fn execute(
     log.clear()?;
     let path = log.path().to_string_lossy().into_owned();
     let own = ["--format=json".to_owned(), format!("--logfile={path}"), format!("--test-threads={threads}")];
-    let args: Vec<&str> = words.selecting.iter().chain(&words.others).chain(&own).map(String::as_str).collect();
+    let args = words.selecting.iter().chain(&words.others).chain(&own).chain(&words.last);
+    let args: Vec<&str> = args.map(String::as_str).collect();
     let printed_bytes = runner.printed.bytes()?;
     runner.printed.account(printed_bytes);
     let Ok(mut process) = Process::start(program, &args, None, runner.printed.descriptor()?) else {

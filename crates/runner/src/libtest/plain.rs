@@ -64,7 +64,7 @@ pub(super) fn execute(
     begun: &mut BTreeSet<u64>,
 ) -> io::Result<()> {
     let words = Words::read(&program.args);
-    let args: Vec<&str> = words.selecting.iter().chain(&words.others).map(String::as_str).collect();
+    let args: Vec<&str> = words.selecting.iter().chain(&words.others).chain(&words.last).map(String::as_str).collect();
     let mut program = program.clone();
     program.env.push(("RUST_TEST_THREADS".to_owned(), threads.to_string()));
     for item in waiting.values().filter(|item| begun.insert(item.token)) {
