@@ -153,3 +153,16 @@ fn files_of_two_workers_are_put_together() {
     found.sort();
     assert_eq!(found, ["r", "r", "w", "w"]);
 }
+
+#[test]
+fn last_failed_sees_the_run_on_a_cluster() {
+    let tests = "def test_a(): pass\ndef test_b(): assert Path('fixed').exists()\ndef test_c(): pass";
+    let Some(rig) = Rig::new(2, tests) else { return };
+    let only_failed = "-- --lf --last-failed-no-failures none";
+    rig.run("").exits(1).says("3 selected = 2 passed + 1 failed");
+    assert!(rig.read(".pytest_cache/.gitignore").is_some());
+    rig.run(only_failed).exits(1).says("1 selected = 0 passed + 1 failed");
+    rig.write("fixed", "");
+    rig.muster("rerun last --failed").exits(0).says("1 selected = 1 passed");
+    rig.run(only_failed).exits(4);
+}

@@ -12,7 +12,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::fetch::Fetch;
 use super::outputs::{self, Shown};
-use super::pytest::{Loaded, SessionEnds};
+use super::pytest::{Cache, Loaded, SessionEnds};
 use super::reporting::Reporting;
 use super::{Context, ended};
 use crate::args::run::{Hosting, ReportArgs};
@@ -37,6 +37,8 @@ pub(crate) struct Follow<'a> {
     pub(crate) loaded: Option<Loaded>,
     /// Workers on which pytest has not ended yet.
     pub(crate) ends: SessionEnds,
+    /// pytest's cache on this machine, if the tests run on a cluster.
+    pub(crate) cache: Option<Cache>,
     /// Files that come back from the workers.
     pub(crate) fetch: Fetch,
     /// Source of the tasks that become known while other tasks run.
@@ -138,6 +140,7 @@ impl<'a> Follow<'a> {
             run_id,
             loaded,
             ends,
+            cache: None,
             fetch,
             grows,
             not_all,
@@ -193,6 +196,9 @@ impl<'a> Follow<'a> {
                 self.fetch.joined_at = self.ends.joint.as_ref().map(|_| SystemTime::now());
                 Box::pin(self.finish_pytest(&run)).await;
                 Box::pin(self.fetch_files(&run)).await;
+                if let Some(cache) = self.cache.take() {
+                    cache.store(&mut self.reporting.reports);
+                }
                 let run = Box::new(self.reporting.judged(&run));
                 let code = self.reporting.finish(self.context, &run).await;
                 crate::traces::export(&self.context.place, &self.run_id, run.verdict()).await;
@@ -307,6 +313,7 @@ impl<'a> Follow<'a> {
                 for row in &results.rows {
                     self.ends.note(&self.opened, row);
                     self.fetch.note(row);
+                    self.cache.iter_mut().for_each(|cache| cache.note(row));
                     let output = self.whole_output(row).await;
                     self.reporting.reports.tell(Event::Row { row, output: output.as_deref() });
                     self.show_output_of_passed(row).await;

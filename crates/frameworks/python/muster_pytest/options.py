@@ -100,6 +100,9 @@ def take_over(config, wishes, context):
     for dest, name in REFUSED:
         if getattr(option, dest, None):
             raise pytest.UsageError(f"{name} is pytest's own: run `pytest {name}`")
+    if not context.collect:
+        # Another process has selected the tests, maybe with a cache that this one lacks.
+        option.last_failed_no_failures = "all"
     neutralise_distribution(option, wishes)
     wishes.maxfail = int(getattr(option, "maxfail", 0) or 0)
     option.maxfail = 0

@@ -24,6 +24,7 @@ OTHERS = {
 COVERAGE_PATHS = {"html": "html_dir", "json": "json_output", "lcov": "lcov_output", "xml": "xml_output"}
 # Older versions cannot add data under other paths.
 COVERAGE_MIN = (7, 0)
+LAST_FAILED = "cache/lastfailed"
 
 
 def header(config: pytest.Config, one_process: bool) -> dict[str, object]:
@@ -47,7 +48,18 @@ def header(config: pytest.Config, one_process: bool) -> dict[str, object]:
         "writes": [*others, *filter(None, [rewriting])],
         "written": [relative(config, path) for path in paths],
         "rewrites": bool(rewriting),
+        "cache": cache_directory(config),
     }
+
+
+def cache_directory(config: pytest.Config) -> str:
+    """Has pytest make the directory of its list of failed tests, because it adds a `.gitignore`. Empty without a cache."""
+    if not hasattr(config, "cache"):
+        return ""
+    path = config.cache._getvaluepath(LAST_FAILED)
+    if not path.exists():
+        config.cache.set(LAST_FAILED, {})
+    return str(path.parent)
 
 
 def asked(config: pytest.Config, dests: dict[str, str]) -> dict[str, str]:

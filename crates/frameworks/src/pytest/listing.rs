@@ -90,6 +90,9 @@ pub struct Header {
     /// True if an option makes the tests write their expected results anew, anywhere in the project.
     #[serde(deserialize_with = "or_default")]
     pub rewrites: bool,
+    /// Directory in which pytest remembers failed tests. Empty without a cache, or if the listing process keeps the suite.
+    #[serde(deserialize_with = "or_default")]
+    pub cache: String,
 }
 
 /// Options of pytest's own `junitxml` plugin. Options that are not set are empty.

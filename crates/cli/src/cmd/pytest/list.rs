@@ -10,6 +10,7 @@ use muster_frameworks::pytest::listing::{Done, Header, Listing};
 use muster_frameworks::pytest::{self, GroupBy};
 use muster_proto::v1::{RunContext, RunOptions, RunnerSpec, TaskSpec};
 
+use super::cache::Cache;
 use super::collect::collect;
 use super::collected::Collected;
 use super::joint::Joint;
@@ -56,6 +57,9 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     let mut headline = verdict::collected(&collected, &done);
     let is_whole_list = matches!(draft.goal, Goal::Run { .. });
     let writes = plan_end(draft, header).await?;
+    if draft.context.place.cluster.is_some() && collected.on.is_none() && !header.cache.is_empty() {
+        draft.follow().await?.cache = Some(Cache::new(PathBuf::from(&header.cache), &tasks));
+    }
     let root = &draft.context.place.root;
     let written = written(header, &options, root);
     let is_lost = in_copy && written.iter().any(|path| !path.starts_with(root));

@@ -1,6 +1,7 @@
 //! Finds the interpreter of a pytest project, and has its suite loaded and listed. If this process hosts, the process that
 //! has loaded the suite stays alive, and runners are forked from it.
 
+mod cache;
 mod child;
 mod collect;
 pub(crate) mod collected;
@@ -15,6 +16,7 @@ mod stored_end;
 mod suite;
 mod verdict;
 
+pub(crate) use cache::Cache;
 pub(crate) use ends::SessionEnds;
 pub(super) use list::{Request, list_for, still_there};
 pub(crate) use loaded::Loaded;
