@@ -100,6 +100,9 @@ def take_over(config, wishes, context):
     for dest, name in REFUSED:
         if getattr(option, dest, None):
             raise pytest.UsageError(f"{name} is pytest's own: run `pytest {name}`")
+    if config.pluginmanager.hasplugin("xdist") and (getattr(option, "numprocesses", 0) or getattr(option, "tx", ())):
+        # With workers, pytest-xdist runs the other tests after a file that cannot be loaded.
+        option.continue_on_collection_errors = True
     if not context.collect:
         # Another process has selected the tests, maybe with a cache that this one lacks.
         option.last_failed_no_failures = "all"

@@ -27,6 +27,14 @@ def test_options_of_xdist_are_ignored_with_it(suite, keeper):
     assert any("-n 4" in line for line in keeper.said("header")["lines"])
 
 
+@pytest.mark.parametrize(("workers", "goes_on"), [("2", True), ("auto", True), ("0", False)])
+def test_load_error_stops_only_without_workers(suite, keeper, workers, goes_on):
+    pytest.importorskip("xdist")
+    suite(test_a="1 / 0\n", test_b="def test_0(): pass\n")
+    keeper.load("-p", "xdist", "-n", workers)
+    assert keeper.names() == (["test_b.py::test_0", "test_a.py"] if goes_on else [])
+
+
 def test_junitxml_and_maxfail_are_left_to_muster(suite, keeper):
     suite(test_a="def test_0(): assert False\ndef test_1(): assert False\ndef test_2(): pass\n")
     runner = keeper.run_all("--junitxml=report.xml", "--maxfail=2")
