@@ -272,7 +272,7 @@ fn coverage_profile_matches_go_test() {
 #[test]
 fn p_flag_limits_parallel_packages() {
     let Some(module) = Module::new("whole") else { return };
-    module.muster(&["run", "./signs/...", "--slots", "2", "--", "-p", "1"]).exits(0).says(" · 1 slots · ");
+    module.muster(&["run", "./signs/...", "--slots", "2", "--", "-p", "1"]).exits(0).says(" · 1 slot · ");
 }
 
 /// Runs a package with this code, beside one with a passing `TestOther`.

@@ -152,7 +152,8 @@ impl<'a> Follow<'a> {
     /// Reports what runs, the number of slots, and which other runs are live.
     pub(crate) async fn headline(&mut self, text: &str) {
         let slots = self.session.slots_now().await;
-        self.reporting.reports.tell(Event::Headline(&format!("{text} · {slots} slots · run {}", self.run_id)));
+        let slots = if slots == 1 { "1 slot".to_owned() } else { format!("{slots} slots") };
+        self.reporting.reports.tell(Event::Headline(&format!("{text} · {slots} · run {}", self.run_id)));
         if let Some(link) = self.context.hints(&self.run_id).page() {
             self.reporting.reports.tell(Event::Headline(&link));
         }
