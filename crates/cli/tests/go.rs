@@ -12,6 +12,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use support::model::Model;
+use support::nodes::Nodes;
 use support::{Done, Sandbox, fixture};
 
 const HOME: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/go");
@@ -273,6 +274,42 @@ fn coverage_profile_matches_go_test() {
 fn p_flag_limits_parallel_packages() {
     let Some(module) = Module::new("whole") else { return };
     module.muster(&["run", "./signs/...", "--slots", "2", "--", "-p", "1"]).exits(0).says(" · 1 slot · ");
+}
+
+/// Each package holds a directory while it runs, and logs the start of its process.
+const EXCLUSIVE: &str = r#"package p
+import ("os"; "testing")
+func TestMain(m *testing.M) {
+    if os.Mkdir(os.Getenv("HOME") + "/taken", 0o700) != nil { os.Exit(9) }
+    log, _ := os.OpenFile(os.Getenv("HOME") + "/starts", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+    log.WriteString("start\n")
+    code := m.Run()
+    os.Remove(os.Getenv("HOME") + "/taken")
+    os.Exit(code)
+}
+"#;
+
+#[test]
+fn p_flag_holds_for_a_whole_cluster() {
+    let Some(module) = Module::new("whole") else { return };
+    let module = Module { sandbox: Sandbox::new(), ..module };
+    let sandbox = &module.sandbox;
+    sandbox.write("project/go.mod", "module m\n\ngo 1.19\n");
+    // Together they have more tests than a worker can hold.
+    for (package, tests) in [0, 1_500, 1_500, 1_500, 1].into_iter().enumerate() {
+        let tests: Vec<_> = (0..tests).map(|number| format!("func Test{number}(t *testing.T) {{}}\n")).collect();
+        sandbox.write(&format!("project/p{package}/a_test.go"), format!("{EXCLUSIVE}{}", tests.concat()));
+    }
+    let nodes = Nodes::start(sandbox, 1);
+    let _workers = ["w1", "w2"].map(|name| nodes.worker(sandbox, name, "--slots 2"));
+    for (goflags, args) in [("", "-p 1"), ("-p=1", "")] {
+        sandbox.write("starts", "");
+        let mut command = sandbox.muster(format!("{} -- {args}", nodes.line("run")).split_whitespace());
+        module.environment(&mut command);
+        command.env("GOFLAGS", goflags).current_dir(sandbox.path("project"));
+        sandbox.start_command("run", command).wait().exits(0).says("4502 selected = 4502 passed");
+        assert_eq!(sandbox.lines("starts").len(), 5);
+    }
 }
 
 /// Runs a package with this code, beside one with a passing `TestOther`.

@@ -151,7 +151,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         } else {
             Vec::new()
         },
-        group_goes_on: task.group() > 0 && state.index.has_ready_of_group(at.run, task.group()),
+        group_goes_on: state.index.next_of_group(at.run, task.group()).any(|next| !run.take_turns(at.index, next)),
         holds: state.session(held.session).map_or_else(Vec::new, |session| held_by(session, task)),
     })
 }

@@ -126,6 +126,14 @@ pub(crate) fn whole_group(program: &str) -> u32 {
     u32::from_le_bytes([a, b, c, d]) | WHOLE_GROUP_MIN
 }
 
+/// Puts the programs into `count` groups. If the groups are pinned, at most so many programs run at once.
+pub fn limit_groups(tasks: &mut [TaskSpec], count: u32) {
+    for task in tasks {
+        let program = if task.item.is_empty() { &task.name } else { of_item(&task.item).0 };
+        task.group = WHOLE_GROUP_MIN | (whole_group(program) % count.max(1));
+    }
+}
+
 /// Creates an environment variable for a program.
 pub(crate) fn variable(key: impl Into<String>, value: impl Into<String>) -> KeyValue {
     KeyValue { key: key.into(), value: value.into() }

@@ -351,6 +351,9 @@ impl<'a> Work<'a> {
         }
         let cursor = self.cursor(queue, group);
         let (first, last) = (*cursor.clone().next()?, *cursor.clone().next_back()?);
+        if held.is_some_and(|(from, _)| run.take_turns(from, first.3)) {
+            return None;
+        }
         let nearer_to_last = held.is_some_and(|(from, to)| last.3.abs_diff(from) < first.3.abs_diff(to));
         let last_is_next = shared && nearer_to_last && !run.is_suite();
         let (priority, front, _, index) = if last_is_next { last } else { first };

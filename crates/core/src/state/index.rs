@@ -155,9 +155,11 @@ impl Index {
         }
     }
 
-    /// Returns true if a task of this group could be leased now.
-    pub(crate) fn has_ready_of_group(&self, run: u64, group: u32) -> bool {
-        self.ready.get(&run).is_some_and(|queues| queues.fits_of_group(group).is_some())
+    /// Returns the first task of this group that could be leased now, for each fit.
+    pub(crate) fn next_of_group(&self, run: u64, group: u32) -> impl Iterator<Item = u32> {
+        let queues = self.ready.get(&run).filter(|_| group > 0);
+        let fits = queues.and_then(|queues| queues.fits_of_group(group)).into_iter().flatten();
+        fits.filter_map(move |fit| Some(queues?.get(*fit)?.of_group(group)?.next()?.3))
     }
 
     /// Returns true if the task could be leased now.

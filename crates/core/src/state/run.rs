@@ -242,6 +242,14 @@ impl Run {
         self.options.runner.as_ref().is_some_and(|runner| runner.programs.is_empty())
     }
 
+    /// Returns true if two tasks of a pinned group belong to different programs. These are leased one after another, so
+    /// that the limit on leases does not divide a program.
+    pub(crate) fn take_turns(&self, one: u32, other: u32) -> bool {
+        let program = |index| self.task(index).map(|task| task.name().split(' ').next());
+        let has_programs = || self.options.runner.as_ref().is_some_and(|runner| !runner.programs.is_empty());
+        self.options.groups_pinned && has_programs() && program(one) != program(other)
+    }
+
     /// Returns true if all tasks without a result are leased and no more tasks can come.
     pub fn is_drained(&self) -> bool {
         self.sealed && self.ledger.pending + self.ledger.suspect == 0 && self.ledger.leased > 0

@@ -194,16 +194,10 @@ impl Arguments {
     /// # Errors
     /// Returns a message that names the flag.
     pub fn refuse_on_cluster(&self) -> Result<(), String> {
-        if let Some(flag) = self.writes.first() {
-            return Err(format!(
+        match self.writes.first() {
+            Some(flag) => Err(format!(
                 "-{flag} cannot be used on a cluster, where the workers would write the file: run without --cluster"
-            ));
-        }
-        match self.at_once {
-            Some(_) => {
-                Err("-p cannot be used on a cluster: set the slots of each worker with muster worker --slots"
-                    .to_owned())
-            }
+            )),
             None => Ok(()),
         }
     }
@@ -302,7 +296,8 @@ mod tests {
         let read = read("-v -count=1 -p 1 -timeout 30s -cover -coverprofile c.out -failfast ./a").expect("fine");
         assert_eq!(read.flags, ["-v", "-count=1", "-p", "1", "-timeout", "30s", "-cover", "-failfast"]);
         assert_eq!((read.verbose, read.at_once, read.profile.as_deref()), (true, Some(1), Some("c.out")));
-        assert!(read.refuse_on_cluster().expect_err("refused").contains("-p cannot"));
+        assert_eq!(read.refuse_on_cluster(), Ok(()));
+        assert!(super::tests::read("-trace t.out").expect("fine").refuse_on_cluster().is_err());
         assert!(!super::tests::read("-v=false").expect("fine").verbose);
     }
 

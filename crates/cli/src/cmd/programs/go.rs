@@ -12,7 +12,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use muster_frameworks::described;
 use muster_frameworks::go::arguments::Arguments;
 use muster_frameworks::go::{GoError, Request, Stop, collect, detect};
-use muster_frameworks::programs::Tasks;
+use muster_frameworks::programs::{Tasks, limit_groups};
 use muster_proto::v1::{RunnerSpec, TestProgram};
 use tokio::sync::mpsc;
 
@@ -60,6 +60,7 @@ pub(super) fn begin(
         arguments,
         isolate: asked.isolate,
         goes_on: held.is_some(),
+        at_once: at_once_on_cluster(place, asked),
         stop: stop.clone(),
         news: sender,
     };
@@ -77,6 +78,12 @@ pub(super) fn slots(words: &[OsString], told: Option<u32>) -> Option<u32> {
         flags.split_whitespace().filter(|flag| flag.starts_with("-p=")).map(Into::into).collect();
     let at_once = |words: &[OsString]| Arguments::read(words).ok()?.at_once;
     at_once(words).or_else(|| at_once(&flags)).into_iter().chain(told).min()
+}
+
+/// Returns the value of `-p` for a run on a cluster. There, groups must keep this limit, because the workers have their
+/// own slots.
+pub(super) fn at_once_on_cluster(place: &ProjectDir, asked: &Invocation) -> Option<u32> {
+    place.cluster.as_ref().and_then(|_| asked.slots(None))
 }
 
 /// Refuses retries with `-failfast`, because then other tests are skipped after a failure that a retry may undo.
@@ -105,6 +112,7 @@ struct Go {
     arguments: Arguments,
     isolate: bool,
     goes_on: bool,
+    at_once: Option<u32>,
     stop: Stop,
     news: mpsc::Sender<News>,
 }
@@ -152,7 +160,8 @@ impl Go {
             listing.notices.iter().for_each(|notice| self.tell(News::Notice(notice.clone())));
             let made = tasks.lock().unwrap_or_else(PoisonError::into_inner).of(&listing);
             match made {
-                Ok(made) => {
+                Ok(mut made) => {
+                    self.at_once.iter().for_each(|count| limit_groups(&mut made, *count));
                     tests.fetch_add(made.len(), Ordering::Relaxed);
                     packages.fetch_add(1, Ordering::Relaxed);
                     self.tell(News::Tasks(made));

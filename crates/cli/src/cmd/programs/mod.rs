@@ -280,6 +280,7 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
             "on a cluster, -coverprofile needs a path in the project, and --workspace snapshot",
         ));
     }
+    let at_once = go::at_once_on_cluster(place, &asked);
     if matches!(draft.goal, Goal::Run { named: false, .. }) {
         draft.connect();
     }
@@ -300,6 +301,11 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
     for (option, path) in writes.into_iter().flatten() {
         selected.runner.iter_mut().for_each(|runner| runner.writes.push(option.clone()));
         selected.written.push(path);
+    }
+    if let Some(count) = at_once {
+        draft.options().groups_pinned = true;
+        // After a crash, tests that run again alone would take several slots at once.
+        selected.runner.iter_mut().for_each(|runner| runner.one_at_a_time = count == 1);
     }
     draft.options().runner = selected.runner.take();
     Ok(selected)
