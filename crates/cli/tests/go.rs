@@ -197,6 +197,18 @@ fn hanging_test_stops_and_others_pass() {
 }
 
 #[test]
+fn tests_beside_a_hanging_one_keep_results() {
+    let Some(module) = Module::new("beside") else { return };
+    module.check(&["--", "-parallel=2"]);
+}
+
+#[test]
+fn tests_see_what_they_see_under_go_test() {
+    let Some(module) = Module::new("unseen") else { return };
+    module.check(&[]);
+}
+
+#[test]
 fn go_flags_apply_to_reruns() {
     let Some(module) = Module::new("outcomes") else { return };
     let names = || module.tasks().into_keys().collect::<Vec<_>>();

@@ -117,6 +117,11 @@ impl Stream {
         Ok(Step::More)
     }
 
+    /// Lets the reader end tests that it holds, although the process is not silent.
+    pub(crate) fn settle(&mut self, events: &mut Vec<Event>) {
+        self.reader.settle(events);
+    }
+
     /// Kills the process. It still ends with a [`Step::Over`].
     pub(crate) fn kill(&self) {
         self.process.kill();

@@ -2,37 +2,11 @@
 
 use crate::go::stop::Stop;
 use std::io::{self, BufRead, BufReader};
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::arguments::Arguments;
 use super::profile::Profile;
 use crate::go::request::{GoError, Request};
-use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
-use crate::process;
-
-/// Minor version of Go since which a program can mark its own lines.
-const GO_MARKS_SINCE: u32 = 20;
-
-/// Returns the version of the Go that this module asks for, as `go version` reports it.
-fn version(cwd: &Path) -> Result<String, GoError> {
-    let mut command = Command::new("go");
-    command.args(["env", "GOVERSION"]).current_dir(cwd);
-    let answer = process::ask(&mut command, LIST_ANSWER_MAX, LIST_BYTES_MAX).map_err(GoError::Start)?;
-    Ok(String::from_utf8_lossy(&answer.stdout).into_owned())
-}
-
-/// Returns the flag that makes programs of this directory's Go report events.
-pub(super) fn verbose_in(cwd: &Path) -> Result<&'static str, GoError> {
-    Ok(verbose(&version(cwd)?))
-}
-
-fn verbose(version: &str) -> &'static str {
-    let minor = version.split("go1.").nth(1).unwrap_or_default();
-    let digits = minor.split(|char: char| !char.is_ascii_digit()).next().unwrap_or_default();
-    let marks = digits.parse::<u32>().is_ok_and(|minor| minor >= GO_MARKS_SINCE);
-    if marks { "-test.v=test2json" } else { "-test.v=true" }
-}
 
 /// Returns the `go test` command, in which muster replaces the program that runs the tests.
 pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Result<Command, GoError> {
@@ -92,13 +66,6 @@ fn is_of_interest(line: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn go_1_20_and_newer_mark_their_lines() {
-        let of = |version: &str| verbose(version);
-        assert_eq!(["go1.19.8\n", "", "go1.x"].map(of), ["-test.v=true"; 3]);
-        assert_eq!(["go1.20", "devel go1.27-abc linux", "go1.24rc1"].map(of), ["-test.v=test2json"; 3]);
-    }
 
     #[test]
     fn go_output_shows_only_errors() {

@@ -56,7 +56,7 @@ pub fn collect(
         command.env(WORK_VARIABLE, &work);
     }
     let (starts, over) = (Mutex::new(starts), AtomicBool::new(false));
-    let packages = Packages::new(request, build::verbose_in(request.cwd)?, profile, listed);
+    let packages = Packages::new(request, profile, listed);
     let take = || -> io::Result<()> {
         loop {
             // The thread that holds the lock waits for the next start. The other threads list tests, or wait for the
@@ -95,7 +95,6 @@ fn is_replaced(word: &str) -> bool {
 struct Packages<'a> {
     request: &'a Request<'a>,
     base: PathBuf,
-    verbose: &'static str,
     profile: Option<Profile>,
     /// Programs that have tests. They are kept for their names, each of which must be unique.
     programs: Mutex<Vec<TestProgram>>,
@@ -107,17 +106,11 @@ struct Packages<'a> {
 }
 
 impl<'a> Packages<'a> {
-    fn new(
-        request: &'a Request<'a>,
-        verbose: &'static str,
-        profile: Option<Profile>,
-        listed: &'a (dyn Fn(Listing) + Sync),
-    ) -> Self {
+    fn new(request: &'a Request<'a>, profile: Option<Profile>, listed: &'a (dyn Fn(Listing) + Sync)) -> Self {
         let base = request.base.canonicalize().unwrap_or_else(|_| request.base.to_owned());
         Self {
             request,
             base,
-            verbose,
             profile,
             programs: Mutex::default(),
             unselected: Mutex::default(),
@@ -197,11 +190,13 @@ impl<'a> Packages<'a> {
     fn argv(&self, start: &Start, run: Option<&str>) -> Vec<String> {
         let run = run.map(|run| format!("-test.run={run}"));
         let profile = self.profile.as_ref().map(|profile| format!("-test.coverprofile={}", profile.path()));
-        let head = start.program.clone().into_iter().chain([self.verbose.to_owned()]).chain(run).chain(profile);
+        let head = start.program.clone().into_iter().chain([VERBOSE.to_owned()]).chain(run).chain(profile);
         head.chain(start.args.iter().filter(|word| *word != QUIET).cloned()).collect()
     }
 }
 
+/// Argument that makes a program report its tests. With `-test.v=test2json`, Go would replace `os.Stderr`, and tests see that.
+const VERBOSE: &str = "-test.v=true";
 /// Argument that programs get if the user has not set `-v`.
 const QUIET: &str = "-test.v=false";
 /// Variables that muster sets to record the starts.
@@ -247,7 +242,7 @@ mod tests {
         let (dir, stop) = (tempfile::tempdir().expect("a temporary directory"), Stop::default());
         let request = request(dir.path(), &arguments, &stop);
         let tell = |_| unreachable!("no package is added");
-        let packages = Packages::new(&request, "-test.v=true", Profile::of(&request, dir.path()), &tell);
+        let packages = Packages::new(&request, Profile::of(&request, dir.path()), &tell);
         let wanted = ["/k/a.test", "-test.v=true", "-test.run=A/b", "-test.coverprofile=/w/c.out"];
         assert_eq!(packages.argv(&start, Some("A/b")), [&wanted[..], &kept].concat());
     }
@@ -260,7 +255,7 @@ mod tests {
         let request = request(dir.path(), &arguments, &stop);
         let told = Mutex::new(Vec::new());
         let tell = |listing| told.lock().expect("no panic").push(listing);
-        let packages = Packages::new(&request, "-test.v=true", None, &tell);
+        let packages = Packages::new(&request, None, &tell);
         packages.assemble(&start, None, Err("exit status: 1".to_owned())).expect("told");
         let b = Start { cwd: "/w/b".into(), ..start };
         packages.assemble(&b, None, Ok(vec!["TestA".into()])).expect("described");

@@ -7,7 +7,7 @@
 //!
 //! A test can print such lines itself, or pass on those of a process that it started, with or without markers. If
 //! markers are expected ([`GoText::marked`]), a line counts only if Go can print it at this point. A test has ended
-//! only when Go continues with something else.
+//! only when Go continues with something else, or after a moment beside other tests.
 
 mod frame;
 
@@ -28,6 +28,8 @@ pub(super) struct GoText {
     current: Option<String>,
     /// Reports that were read, each of a subtest of the one before. The following output may belong to them.
     reports: Vec<Report>,
+    /// True if [`Sink::settle`] was called since the last report.
+    waited: bool,
     /// True if markers are used. A line without one is then output.
     marked: bool,
     /// True if markers were expected from the beginning.
@@ -47,6 +49,7 @@ impl Sink for GoText {
         if self.sure {
             return match Frame::of(text).filter(|_| marked) {
                 Some(frame) if self.is_due(&frame) => self.due(frame, text, events),
+                Some(Frame::Final) if text.starts_with(b"FAIL") => self.child_failed(text, events),
                 Some(_) => self.plain(text, events),
                 None => self.plain(line, events),
             };
@@ -75,6 +78,14 @@ impl Sink for GoText {
     fn rest(&mut self, rest: &[u8], events: &mut Vec<Event>) {
         self.told_behind(None, events);
         events.push(output(self.current.as_deref(), rest));
+    }
+
+    /// While another test runs, Go's next line may take any time. The first call can come right after the report.
+    fn settle(&mut self, events: &mut Vec<Event>) {
+        let is_waiting = self.reported().is_some_and(|id| self.tests.is_running_beside(Some(id)));
+        if is_waiting && std::mem::replace(&mut self.waited, true) {
+            self.flush(0, events);
+        }
     }
 
     fn end(&mut self, events: &mut Vec<Event>) {
@@ -125,6 +136,15 @@ impl GoText {
             return self.output(line, events);
         }
         self.frame(frame, line, events);
+    }
+
+    /// Reads `FAIL` while tests are left. It comes from a child process, and so does a failure right before it.
+    fn child_failed(&mut self, line: &[u8], events: &mut Vec<Event>) {
+        if let Some(report) = self.reports.first().filter(|report| report.outcome == Some(CaseOutcome::Failed)) {
+            self.tests.set_reported(&report.id, None);
+            self.reports.clear();
+        }
+        self.plain(line, events);
     }
 
     /// Passes on the held output, now that its test is known.
@@ -190,6 +210,7 @@ impl GoText {
         self.name(&report.id);
         self.tests.set_reported(&report.id, report.outcome);
         self.reports.push(report);
+        self.waited = false;
         self.output(line, events);
     }
 

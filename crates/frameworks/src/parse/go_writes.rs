@@ -1,6 +1,6 @@
 //! Reads the output of a Go test binary with `-test.v`, write by write. Go writes each line of its own at once, and
 //! also a test's report with those of its subtests. So these lines are found wherever a test has left the line. They
-//! get the markers that newer versions of Go print themselves.
+//! get the markers that Go itself prints with `-test.v=test2json`.
 //!
 //! Writes can also arrive joined: after a write through `/dev/stderr`, or if `TestMain` copies the output. Go's lines
 //! are then found only where they begin a line.
@@ -186,6 +186,14 @@ mod tests {
         assert_eq!(ends(&[&child[..], &failed].concat()), ["TestA Failed the reason"]);
         let subtest = ["=== RUN   TestA/b\n", "--- PASS: TestA (0.01s)\n    --- PASS: TestA/b (0.00s)\n", "PASS\n"];
         assert_eq!(ends(&[&child[..], &subtest].concat()), ["TestA/b", "TestA"]);
+    }
+
+    #[test]
+    fn failed_child_of_a_parallel_test_is_output() {
+        let begun = ["=== RUN   TestA\n", "=== PAUSE TestA\n", "=== RUN   TestB\n", "=== PAUSE TestB\n"];
+        let child = ["=== CONT  TestA\n", "=== CONT  TestB\n", "--- FAIL: TestA (0.00s)\n", "FAIL\n"];
+        let own = ["--- PASS: TestB (0.00s)\n", "--- PASS: TestA (0.01s)\n", "PASS\n"];
+        assert_eq!(ends(&[&begun[..], &child, &own].concat()), ["TestB", "TestA"]);
     }
 
     /// The pipe joins writes after one through `/dev/stderr`, and so does a `TestMain` that copies the output.

@@ -91,10 +91,15 @@ impl<'a> BatchProcess<'a> {
             Ok(stream) => stream,
             Err(error) => return self.give_up(runner, &format!("cannot be started: {error}")),
         };
-        let mut events = Vec::new();
+        let (mut events, mut settled_at) = (Vec::new(), Instant::now());
         loop {
             runner.flush()?;
             let step = stream.step(runner, self.patience(), &mut events)?;
+            // A test that prints all the time must not hold back the result of another.
+            if step == Step::More && settled_at.elapsed() >= SETTLE_MAX {
+                stream.settle(&mut events);
+                settled_at = Instant::now();
+            }
             for event in events.drain(..) {
                 self.event(runner, event)?;
             }
@@ -127,7 +132,8 @@ impl<'a> BatchProcess<'a> {
 
     /// Returns the maximum time to wait for the program's next output.
     fn patience(&self) -> Option<Duration> {
-        let settles = (self.finished && !self.settled).then_some(SETTLE_MAX);
+        let are_parallel = self.tests.values().filter(|test| test.is_running()).nth(1).is_some();
+        let settles = (are_parallel || self.finished && !self.settled).then_some(SETTLE_MAX);
         self.tests.values().filter_map(Test::undecided).chain(settles).chain(self.left()).min()
     }
 

@@ -20,7 +20,7 @@ pub(super) struct TestFlags {
     pub(super) timeout: Option<Duration>,
     /// True if all output of tests is kept.
     pub(super) verbose: bool,
-    /// True if the lines of Go's test framework have markers.
+    /// True if Go marks its own lines: the user asked for that, or an older muster listed the program.
     pub(super) marked: bool,
     /// File that collects the coverage of all packages.
     pub(super) profile: Option<PathBuf>,
