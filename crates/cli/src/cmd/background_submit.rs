@@ -14,7 +14,7 @@ use crate::exit_code::Failure;
 use crate::host::Session;
 use crate::host::find::client_failure;
 use crate::limits::GROWING_SILENT_MAX;
-use crate::report::sanitise;
+use crate::report::sanitise::{self, Colours};
 
 /// The background task that adds tasks to the run.
 pub(crate) struct BackgroundSubmit {
@@ -81,7 +81,7 @@ pub(super) async fn add_all(
                 run.add(tasks).await?;
             }
             News::Notice(line) => session.say(line).await,
-            News::Printed(line) => session.say(sanitise::line_bytes(line.trim_ascii_end())).await,
+            News::Printed(line) => session.say(sanitise::lines(&line, Colours::Drop).collect::<String>()).await,
             News::End(Ok(line)) => {
                 session.say(line).await;
                 break None;
