@@ -1,6 +1,7 @@
 """What a suite has in its process when it is loaded, as its tests then find it in a runner."""
 
 import socket
+import sys
 
 import pytest
 
@@ -368,7 +369,8 @@ def test_left_processes_and_threads_keep_no_runner(suite, keeper, env):
     keeper.run_all(env=env)
     ended, said = keeper.finish()
     assert ended == 0
-    named = ["process Process-1", "thread Thread-1 (sleep)"] if env else ["process Process-1, thread Thread-1 (sleep)"]
+    thread = "thread Thread-1" + (" (sleep)" if sys.version_info >= (3, 10) else "")
+    named = ["process Process-1", thread] if env else [f"process Process-1, {thread}"]
     assert said.splitlines() == [f"muster: stopped what tests had left running: {what}" for what in named]
 
 
