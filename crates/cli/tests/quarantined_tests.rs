@@ -123,6 +123,25 @@ def test_sound(): pass
 }
 
 #[test]
+fn x_counts_only_failures_that_fail_the_run() {
+    let text = "\
+import os
+
+def test_once():
+    if not os.path.exists('tried'):
+        os.mkdir('tried')
+        assert False
+
+def test_next(): pass
+";
+    let retried = "[[override]]\ntests = \"*test_once\"\nretries = 1\n".to_owned();
+    for (rules, result) in [(entry("\"*test_once\"", "2999-12-31"), "1 failed"), (retried, "1 flaky")] {
+        let Some(suite) = Suite::new(&[("test_a.py", text), ("muster.toml", &rules)]) else { return };
+        suite.muster(&["--slots", "1", "--", "-x"]).exits(0).says(&format!("2 selected = 1 passed + {result}"));
+    }
+}
+
+#[test]
 fn quarantine_survives_leader_loss() {
     let sandbox = sandbox(&entry("\"net/*\"", "2999-12-31"));
     sandbox.fifo("gate");

@@ -71,7 +71,7 @@ class Context:
         # For the role `report`: the paths of all bundles, as JSON.
         self.to_join = given.get("MUSTER_BUNDLES", "")
         # After so many failures the session is over, as pytest's --maxfail has it; 0: as that says. None: a test that fails may
-        # be tried again, and only muster knows.
+        # be tried again or be quarantined, and only muster knows.
         told = given.get("MUSTER_FAILURES_MAX")
         self.failures_max = int(told) if told else None
         # Of a forked runner: what its processes are known by.

@@ -48,6 +48,10 @@ pub struct Override {
 }
 
 impl Override {
+    pub(super) fn gives_retries(&self) -> bool {
+        self.retry.retries.is_some_and(|retries| retries > 0)
+    }
+
     /// Merges this entry into the entries before it, and replaces their values.
     pub(super) fn over(&self, before: &mut Self) {
         fn put<T: Clone>(before: &mut Option<T>, now: &Option<T>) {

@@ -60,6 +60,12 @@ impl TestRules {
         })
     }
 
+    /// Returns true if some failures may not count, because of a quarantine or a retry.
+    pub fn may_excuse_failures(&self) -> bool {
+        self.quarantine.iter().any(|listed| !listed.entry.is_over(&self.today))
+            || self.overrides.iter().any(|one| one.entry.gives_retries())
+    }
+
     /// Applies all rules to these tasks.
     pub fn apply(&mut self, tasks: &mut [TaskSpec]) {
         self.applied = true;

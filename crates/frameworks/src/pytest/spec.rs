@@ -43,7 +43,7 @@ pub struct Suite {
     /// True if only the worker on this machine receives the tests.
     pub here: bool,
     /// Number of failures after which the session ends by itself; 0 means that pytest's own options decide. `None` if
-    /// failed tests may be retried.
+    /// failed tests may be retried or quarantined.
     pub failures_max: Option<u32>,
 }
 

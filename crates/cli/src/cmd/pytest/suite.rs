@@ -11,7 +11,7 @@ use muster_frameworks::pytest::python::Interpreter;
 use muster_frameworks::pytest::{self, Suite};
 use muster_proto::v1::{RunOptions, RunnerSpec};
 
-use super::super::selection;
+use super::super::{selection, test_rules};
 use crate::args::RunArgs;
 use crate::args::run::Collect;
 use crate::environment;
@@ -40,6 +40,7 @@ pub(super) fn find(args: &RunArgs, place: &ProjectDir) -> Result<Found, Failure>
     let interpreter = if there { None } else { Some(ask(told, place)?) };
     let program = interpreter.as_ref().map_or_else(|| on_worker(told, place), |found| found.program.clone());
     let (here, policy) = (place.cluster.is_none(), &args.policy);
+    let all_count = here && policy.retries == 0 && !test_rules::read(place)?.may_excuse_failures();
     let suite = Suite {
         paths: args.paths.clone(),
         keywords: args.pytest.keywords.clone(),
@@ -47,7 +48,7 @@ pub(super) fn find(args: &RunArgs, place: &ProjectDir) -> Result<Found, Failure>
         arguments: args.command.clone(),
         hash_seed: std::env::var_os("PYTHONHASHSEED").is_some(),
         here,
-        failures_max: (here && policy.retries == 0).then(|| selection::failures_max(policy.fail_fast, policy.max_fail)),
+        failures_max: all_count.then(|| selection::failures_max(policy.fail_fast, policy.max_fail)),
     };
     let mut spec = pytest::runner_spec(&program, &suite, !args.pytest.no_fork);
     spec.listed_by_worker = there;
