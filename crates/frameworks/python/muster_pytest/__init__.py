@@ -40,6 +40,7 @@ run: tests may have changed either.
     checks.py       which failures are checked
     sequence.py     whether tests ran in the order of the listing
     durations.py    ... and how long the earlier ones take
+    workdir.py      tests that leave the working directory changed
     following.py    the next test, while it is not known
     setups.py       whether a new process can replace a runner
     added.py        tests that plugins add while others run

@@ -169,6 +169,10 @@ class Journal:
     def keep_confirmed(self, failure: str) -> None:
         self.append({"confirmed": failure})
 
+    def keep_workdir(self, summary: object) -> None:
+        if self.size:
+            self.append({"workdir": summary})
+
     def keep_good_exit(self) -> None:
         self.append({"exited_well": True})
 

@@ -16,7 +16,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import pytest
 
-from muster_pytest import beside, child, garbage, journal, processes, reordered
+from muster_pytest import beside, child, garbage, journal, processes, reordered, workdir
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -89,6 +89,7 @@ class Replay:
         processes.tell([name for record in self.found for name in record.get("left", ())])
         reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record])
         reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
+        workdir.tell([record["workdir"] for record in self.found if "workdir" in record])
         ended: dict[int, tuple[child.Node, str | None]] = {}
         for record in self.found:
             if "worker" in record:

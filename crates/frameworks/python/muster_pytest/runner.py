@@ -21,6 +21,7 @@ from muster_pytest.listing import Stand
 from muster_pytest.ports import Ports
 from muster_pytest.setups import Setups
 from muster_pytest.watchdog import Watchdog
+from muster_pytest.workdir import WorkDir
 
 _usage, _self, _children = resource.getrusage, resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN
 _exit, _environ, _monotonic = os._exit, os.environ, time.monotonic
@@ -105,6 +106,7 @@ class Runner:
         self.setups = Setups(self.idle)
         self.added = Added(session)
         self.ports = Ports(context.slot)
+        self.workdir = WorkDir()
         self.has_siblings = context.slots > 1
         self.words = self.captured = self.watchdog = None
         # By these a test ends the whole session.
@@ -202,6 +204,7 @@ class Runner:
         except Exception:
             broken("the runner cannot go on")
         self.give_back()
+        self.journal.keep_workdir(self.workdir.summary())
 
     def next_given(self):
         """Whether there is a test to run; waits for one."""
@@ -343,6 +346,7 @@ class Runner:
             self.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
         finally:
             self.ports.end()
+        self.workdir.after_test(self.checks.sequence.last, item.nodeid)
 
     def leave(self):
         self.leaving = True

@@ -30,6 +30,9 @@ class NoJournal:
     def keep(self, item: pytest.Item, reports: list[pytest.TestReport]) -> None:
         pass
 
+    def keep_workdir(self, summary: object) -> None:
+        pass
+
     def keep_good_exit(self) -> None:
         self.exited_well = True
 
