@@ -142,6 +142,17 @@ def test_next(): pass
 }
 
 #[test]
+fn quarantined_crash_in_a_single_process() {
+    let rules = entry("\"*test_dies\"", "2999-12-31");
+    for (body, result) in [("os.abort()", "1 crashed"), ("time.sleep(600)", "1 timed_out")] {
+        let text = format!("import os, time\ndef test_sound(): pass\ndef test_dies(): {body}\n");
+        let Some(suite) = Suite::new(&[("test_a.py", &text), ("muster.toml", &rules)]) else { return };
+        let done = suite.muster(&["--slots", "1", "--timeout", "3s"]).exits(0);
+        done.says(&format!("quarantined: {result}")).says("WARNING pytest was killed");
+    }
+}
+
+#[test]
 fn quarantine_survives_leader_loss() {
     let sandbox = sandbox(&entry("\"net/*\"", "2999-12-31"));
     sandbox.fifo("gate");

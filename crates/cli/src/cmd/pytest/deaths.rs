@@ -1,8 +1,8 @@
 //! Warns that a local run has lost coverage or the data of plugins, because a pytest process died.
 
-use muster_proto::v1::{AttemptReport, Outcome, TaskRow};
+use muster_proto::v1::{Outcome, TaskRow};
 
-use super::loaded::Trouble;
+use super::loaded::{Trouble, killed_by};
 use crate::exit_code::{FAILED, INCOMPLETE};
 use crate::report::{Event, Reports};
 
@@ -13,18 +13,29 @@ pub(crate) struct Deaths {
     of_runner: bool,
     /// muster's own processes were killed, and all of pytest with them.
     of_all: bool,
+    /// Start of the latest attempt, in milliseconds since 1970, and the signal that ended it if its test is quarantined.
+    latest: (u64, Option<u32>),
 }
 
 impl Deaths {
     pub(crate) fn note(&mut self, row: &TaskRow) {
-        for outcome in row.attempts.iter().filter_map(|attempt| attempt.report.as_ref().map(AttemptReport::outcome)) {
-            self.of_runner |= matches!(outcome, Outcome::Crashed | Outcome::TimedOut);
-            self.of_all |= matches!(outcome, Outcome::Lost | Outcome::Preempted);
+        for report in row.attempts.iter().filter_map(|attempt| attempt.report.as_ref()) {
+            let has_died = matches!(report.outcome(), Outcome::Crashed | Outcome::TimedOut);
+            self.of_runner |= has_died;
+            self.of_all |= matches!(report.outcome(), Outcome::Lost | Outcome::Preempted);
+            let signal = (has_died && row.quarantined).then_some(report.signal);
+            self.latest = self.latest.max((report.started_wall_ms, signal));
         }
     }
 
     /// Warns if the end of pytest may have seen only some tests. Its failure then says nothing about the run.
-    pub(crate) fn explain(&self, troubles: &mut [Trouble], has_coverage: bool, reports: &mut Reports) {
+    pub(crate) fn explain(&self, troubles: &mut Vec<Trouble>, has_coverage: bool, reports: &mut Reports) {
+        // In a single process, the last test takes the end of pytest with it. That is part of its failure.
+        if let Some(line) = self.latest.1.filter(|_| !has_coverage).map(killed_by) {
+            for trouble in troubles.extract_if(.., |trouble| trouble.line == line) {
+                reports.tell(Event::Say(&format!("WARNING {}", trouble.line)));
+            }
+        }
         if !(self.of_all || self.of_runner && has_coverage) {
             return;
         }

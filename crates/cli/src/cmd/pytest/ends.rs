@@ -94,7 +94,7 @@ impl SessionEnds {
     }
 
     /// For a local run: warns if processes were killed, and makes a failed end incomplete.
-    pub(crate) fn explain(&self, troubles: &mut [Trouble], reports: &mut Reports) {
+    pub(crate) fn explain(&self, troubles: &mut Vec<Trouble>, reports: &mut Reports) {
         self.deaths.explain(troubles, self.must_be_known, reports);
     }
 

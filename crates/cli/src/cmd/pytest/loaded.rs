@@ -136,17 +136,17 @@ async fn wait(
     }
 }
 
+pub(super) fn killed_by(signal: u32) -> String {
+    format!("pytest was killed by {}: its final reports may be missing", attempt::signal_name(signal))
+}
+
 pub(super) fn trouble(ended: &RunnersEnded) -> Option<Trouble> {
     match (ended.exit_code, ended.signal) {
         (0, 0) => None,
         (FORGIVEN, 0) => {
             Some(Trouble { code: OK, line: "tests failed, but a plugin set pytest's exit code to 0".into() })
         }
-        (_, signal @ 1..) => {
-            let how = attempt::signal_name(signal);
-            let line = format!("pytest was killed by {how}: its final reports may be missing");
-            Some(Trouble { code: INCOMPLETE, line })
-        }
+        (_, signal @ 1..) => Some(Trouble { code: INCOMPLETE, line: killed_by(signal) }),
         (code @ 1.., _) => {
             let why = "see its output above the results (a limit such as --cov-fail-under, or a plugin)";
             Some(Trouble {
