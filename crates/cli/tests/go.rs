@@ -250,6 +250,21 @@ fn failfast_stops_the_package() {
 }
 
 #[test]
+fn excused_failure_skips_no_tests() {
+    let Some(module) = Module::new("whole") else { return };
+    let retried = module.muster(&["run", "./words", "--retries", "1", "--", "-failfast"]);
+    retried.exits(1).says("-failfast is ignored").does_not_say("skipped");
+    let quarantine = "[[quarantine]]\ntests = \"*TestLogsBehindIt\"\nowner = \"ann\"\nuntil = \"2999-12-31\"\n";
+    module.sandbox.write("muster.toml", quarantine);
+    for (goflags, args) in [("", "-failfast"), ("", "-args -test.failfast"), ("-failfast", "")] {
+        let mut command = module.sandbox.muster(format!("run ./words -- {args}").split_whitespace());
+        module.environment(&mut command);
+        command.env("GOFLAGS", goflags);
+        module.sandbox.start_command("run", command).wait().says("-failfast is ignored").does_not_say("skipped");
+    }
+}
+
+#[test]
 fn package_timeout_fails_running_test() {
     let Some(module) = Module::new("hangs") else { return };
     module.muster(&["run", "--", "-timeout=1s"]).exits(1).says("3 selected = 2 passed + 1 failed");

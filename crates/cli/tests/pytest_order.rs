@@ -410,9 +410,16 @@ def test_after(ARGUMENT): pass
     let later = "import os\ndef test_other(): pass\ndef test_later(): os.mkdir('ran')\n";
     let warning = "test_a.py::test_moves does not restore the working directory";
     for argument in ["", "restores"] {
-        let Some(suite) = Suite::new(&[("test_a.py", &first.replace("ARGUMENT", argument)), ("test_b.py", later)]) else { return };
+        let Some(suite) = Suite::new(&[("test_a.py", &first.replace("ARGUMENT", argument)), ("test_b.py", later)])
+        else {
+            return;
+        };
         let run = suite.muster(&["--slots", "2", "--group-by", "file"]);
         let run = run.exits(0).says("4 selected = 4 passed");
-        if argument.is_empty() { run.says(warning) } else { run.does_not_say("working directory") };
+        if argument.is_empty() {
+            run.says(warning)
+        } else {
+            run.does_not_say("working directory")
+        };
     }
 }

@@ -9,9 +9,10 @@ use super::launch::{Source, launch};
 use super::submit::{client_name, new_run_id};
 use super::{Context, ended, programs, pytest, resume, selection, test_rules};
 use crate::args::RunArgs;
-use crate::args::run::{Collect, Isolate};
+use crate::args::run::{Collect, Confirm, Isolate};
 use crate::environment;
 use crate::exit_code::{CommandResult, Failure};
+use crate::host::ProjectDir;
 use crate::limits::ENV_OPTIONS_MAX;
 use crate::out;
 use crate::workspace::Plan;
@@ -83,12 +84,28 @@ fn asked(context: &Context, args: &mut RunArgs) -> Result<Option<programs::Invoc
         };
         return Err(Failure::usage(why));
     };
-    let asked = programs::Invocation { framework, path, isolate, split, words };
-    if args.policy.retries > 0 {
-        asked.refuse_retries()?;
+    let mut asked = programs::Invocation { framework, path, isolate, split, words };
+    // The run would be green although tests were skipped after the failure.
+    if let Some(cause) = excuse(args, &context.place)?
+        && asked.drop_fail_fast()
+    {
+        out::complain(&format!("-failfast is ignored, because {cause}; use --fail-fast, before the --"));
     }
     args.hosting.slots = asked.slots(args.hosting.slots);
     Ok(Some(asked))
+}
+
+/// Returns the reason why a failure may not fail the run, if there is one.
+fn excuse(args: &RunArgs, place: &ProjectDir) -> Result<Option<&'static str>, Failure> {
+    Ok(if args.policy.retries > 0 {
+        Some("a failed test may pass on a retry")
+    } else if test_rules::read(place)?.may_excuse_failures() {
+        Some("muster.toml retries or quarantines tests")
+    } else if place.cluster.is_some() && args.policy.confirm_failures != Some(Confirm::Off) {
+        Some("a failed test may pass on another worker")
+    } else {
+        None
+    })
 }
 
 /// Refuses invalid uses of `--collect` before muster looks at the project.

@@ -25,8 +25,6 @@ pub struct Arguments {
     pub output_dir: Option<String>,
     /// True if the output of all tests is shown, also of those that pass: `-v`.
     pub verbose: bool,
-    /// True for `-failfast`: after a failure, the rest of the package is skipped.
-    pub fail_fast: bool,
     /// Number of packages that run at once: `-p`.
     pub at_once: Option<u32>,
     /// The flags among [`WRITES`] that were given.
@@ -101,6 +99,12 @@ pub fn rewriting(words: &[OsString]) -> Option<&str> {
     })
 }
 
+/// Returns true for `-failfast` in any of its spellings.
+pub fn is_fail_fast(word: &str) -> bool {
+    let flag = flag_of(word).unwrap_or_default();
+    flag == "failfast" || flag.strip_prefix("failfast=").is_some_and(|value| is_on(Some(value)))
+}
+
 /// Returns the flags among the arguments of a test program. They end at the first other word that is not the value of one
 /// of the tests' own flags, as `pg` is in `-db pg`.
 pub fn program_flags(args: &[String]) -> impl Iterator<Item = &str> {
@@ -168,7 +172,6 @@ impl Arguments {
             "run" => self.run = value,
             "skip" => self.skip = value,
             "v" => self.verbose = is_on(value.as_deref()),
-            "failfast" => self.fail_fast = is_on(value.as_deref()),
             "p" => {
                 let at_once = value.as_deref().and_then(|value| value.parse().ok()).filter(|at_once| *at_once > 0);
                 self.at_once = Some(at_once.ok_or("-p must be a number of packages, at least 1")?);

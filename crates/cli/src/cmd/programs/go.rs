@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use muster_frameworks::described;
-use muster_frameworks::go::arguments::Arguments;
+use muster_frameworks::go::arguments::{Arguments, is_fail_fast};
 use muster_frameworks::go::{GoError, Request, Stop, collect, detect};
 use muster_frameworks::programs::{Tasks, limit_groups};
 use muster_proto::v1::{RunnerSpec, TestProgram};
@@ -86,11 +86,16 @@ pub(super) fn at_once_on_cluster(place: &ProjectDir, asked: &Invocation) -> Opti
     place.cluster.as_ref().and_then(|_| asked.slots(None))
 }
 
-/// Refuses retries with `-failfast`, because then other tests are skipped after a failure that a retry may undo.
-pub(super) fn refuse_retries(words: &[OsString]) -> Result<(), Failure> {
-    let fail_fast = Arguments::read(words).is_ok_and(|arguments| arguments.fail_fast);
-    let why = "-failfast skips tests because of failures that --retries may undo: use --fail-fast, before the --";
-    if fail_fast { Err(Failure::usage(why)) } else { Ok(()) }
+/// Turns `-failfast` off, also if it is in the variable for flags. Returns true if it was on.
+pub(super) fn drop_fail_fast(words: &mut Vec<OsString>) -> bool {
+    let count = words.len();
+    words.retain(|word| !word.to_str().is_some_and(is_fail_fast));
+    let was_given = words.len() < count;
+    let in_variable = std::env::var(FLAGS_VARIABLE).unwrap_or_default().split_whitespace().any(is_fail_fast);
+    if in_variable {
+        words.insert(0, "-failfast=false".into());
+    }
+    was_given || in_variable
 }
 
 /// Returns true if `-v` is among these words.

@@ -85,10 +85,9 @@ impl Invocation {
         if self.framework == Framework::Go.name() { go::slots(&self.words, told) } else { told }
     }
 
-    /// # Errors
-    /// A usage error if the arguments for the framework conflict with `--retries`.
-    pub(super) fn refuse_retries(&self) -> Result<(), Failure> {
-        if self.framework == Framework::Go.name() { go::refuse_retries(&self.words) } else { Ok(()) }
+    /// Makes the framework run all tests after a failure. Returns true if it would not have.
+    pub(super) fn drop_fail_fast(&mut self) -> bool {
+        self.framework == Framework::Go.name() && go::drop_fail_fast(&mut self.words)
     }
 
     /// Returns true if the output of passing tests is to be shown.
