@@ -335,3 +335,23 @@ def test_after(): pass
     let junit = std::fs::metadata(suite.sandbox.path("junit.xml")).expect("it was written").len();
     assert!(junit < 64 << 20, "{junit} bytes");
 }
+
+/// The second test may have collided, so a new process checks it behind the first.
+#[test]
+fn timeout_ends_a_hang_in_a_repeated_test() {
+    let text = "\
+import os, time
+
+def test_hangs_when_repeated():
+    if os.path.exists('ran'): os.mkdir('hung'); time.sleep(600)
+    os.mkdir('ran')
+
+def test_fails(): open('missing')
+";
+    let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
+    suite
+        .muster(&["--slots", "2", "--group-by", "file", "--timeout", "5s"])
+        .exits(1)
+        .says("2 selected = 1 passed + 1 failed");
+    assert!(suite.sandbox.path("hung").exists());
+}

@@ -39,6 +39,8 @@ REORDERED_TOLD_MAX = 10
 # How long those tests may take together, and how much longer the one that is running then.
 BEFORE_S = 60
 BEFORE_ONE_S = 240
+# Each also has the time limit of the checked test, but at least this: its own limit may be longer.
+BEFORE_LIMIT_S_MIN = 10
 # How long the setup of a fixture may go on when a thread of it could not have its port, since another runner has it.
 TAKEN_S = 1.0
 # How long a test waits for ports that other tests use, and which share of its time limit at most.

@@ -368,6 +368,9 @@ class Runner:
         for (each, test), following in zip(before, [*(test for _, test in before[1:]), item]):
             if _monotonic() > until:
                 break
+            if entry.get("timeout_ms"):
+                limit = max(entry["timeout_ms"] / 1000, limits.BEFORE_LIMIT_S_MIN)
+                self.watchdog.start(min(limit, limits.BEFORE_ONE_S), self.words.descriptor)
             seconds = self.checks.sequence.add(each)
             try:
                 self.run_protocol(test, following)
