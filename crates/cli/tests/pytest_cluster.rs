@@ -2,8 +2,8 @@
 
 mod support;
 
-use support::Sandbox;
 use support::nodes::Nodes;
+use support::{Sandbox, until};
 
 /// Runs a suite on two workers with two slots each. Returns the lines that it has written to `$NOTED`.
 fn run(files: &[(String, &str)], counts: &str) -> Option<Vec<String>> {
@@ -161,4 +161,32 @@ def pytest_unconfigure(config):
     let files = [("conftest.py".into(), conftest), ("test_a.py".into(), "def test_a(): pass\n")];
     let Some(ends) = run(&files, "1 selected = 1 passed") else { return };
     assert_eq!(ends, ["cleaned"]);
+}
+
+#[test]
+fn run_does_not_wait_for_a_restarted_worker() {
+    let text = "\
+import os, time
+def test_a(): pass
+def test_b():
+    open('$DIR/started', 'a').write('once\\n')
+    while not os.path.exists('$DIR/go'): time.sleep(0.01)
+";
+    let Some(python) = support::python::python() else { return };
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let first = nodes.worker(&sandbox, "w1", "--slots 1");
+    sandbox.write("project/pytest.ini", "[pytest]\n");
+    sandbox.write("project/test_a.py", text.replace("$DIR", &sandbox.path("").to_string_lossy()));
+    sandbox.write("started", "");
+    let mut command = sandbox.muster(format!("{} --python {}", nodes.line("run"), python.display()).split(' '));
+    command.current_dir(sandbox.path("project"));
+    let run = sandbox.start_command("run", command);
+    until(|| sandbox.lines("started").len() == 1 && nodes.leased(&sandbox) == 1, || run.stderr());
+    first.kill();
+    let _other = nodes.worker(&sandbox, "w2", "--slots 1");
+    until(|| sandbox.lines("started").len() == 2, || run.stderr());
+    let _restarted = nodes.worker(&sandbox, "w1", "--slots 1");
+    sandbox.write("go", "");
+    run.wait().exits(0).says("2 selected = 2 passed").says("the worker was restarted");
 }

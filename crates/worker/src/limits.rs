@@ -89,6 +89,8 @@ pub(crate) const KEPT_S_MAX: u64 = 7 * 24 * 60 * 60;
 pub(crate) const KEPT_LOOK_MS: u64 = 300_000;
 /// Maximum size of the reports of earlier sessions in one message.
 pub(crate) const LEFT_OVER_BYTES_MAX: usize = 1 << 20;
+/// Number of runs whose end a reader may wait for, the newest ones.
+pub(crate) const KNOWN_RUNS_MAX: usize = 4096;
 /// Number of output parts that are read at the same time for readers. The coordinator requests no more at once.
 pub(crate) const OUTPUT_READS_MAX: usize = muster_proto::limits::OUTPUT_READS_MAX;
 /// Maximum size of one part of an output.

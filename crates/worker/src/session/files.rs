@@ -21,6 +21,7 @@ fn give_path(env: &mut Vec<EnvVar>, own: Option<OsString>) {
 
 impl Session<'_> {
     pub(super) fn learn(&mut self, mut context: RunContext) {
+        self.outputs.note_run(context.run);
         give_path(&mut context.env, std::env::var_os("PATH"));
         let context = match &mut self.workspaces {
             Some(workspaces) => {

@@ -1,26 +1,36 @@
 //! Answers requests for the output of this worker's attempts, in parallel with its other messages. A limited number of
 //! parts is read at a time, each on a thread that may wait for the disk.
 
+use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use muster_proto::layout::DataDir;
+use muster_proto::layout::{DataDir, SESSION_END_INDEX};
 use muster_proto::v1::{OutputPart, ReadOutput};
 use tokio::task::JoinSet;
 
-use crate::limits::{OUTPUT_PART_BYTES_MAX, OUTPUT_READS_MAX};
+use crate::limits::{KNOWN_RUNS_MAX, OUTPUT_PART_BYTES_MAX, OUTPUT_READS_MAX};
 
 /// Parts that are being read for the coordinator at the other end of one stream.
 pub(crate) struct OutputReads {
     data: DataDir,
     reading: JoinSet<OutputPart>,
+    /// Keys of the newest runs that this process has had tasks of. It writes the end of no other run.
+    known_runs: BTreeSet<u64>,
 }
 
 impl OutputReads {
     pub(crate) fn new(data: DataDir) -> Self {
-        Self { data, reading: JoinSet::new() }
+        Self { data, reading: JoinSet::new(), known_runs: BTreeSet::new() }
+    }
+
+    pub(crate) fn note_run(&mut self, run: u64) {
+        if self.known_runs.len() >= KNOWN_RUNS_MAX {
+            self.known_runs.pop_first();
+        }
+        self.known_runs.insert(run);
     }
 
     /// Begins to read a part. Returns the answer at once if the request is refused.
@@ -29,8 +39,10 @@ impl OutputReads {
             let error = format!("already reading {OUTPUT_READS_MAX} parts of outputs");
             return Some(OutputPart { id: asked.id, offset: asked.offset, error, ..Default::default() });
         }
-        let path = self.data.output(asked.task.unwrap_or_default(), asked.attempt);
-        self.reading.spawn_blocking(move || answer(&path, &asked));
+        let task = asked.task.unwrap_or_default();
+        let path = self.data.output(task, asked.attempt);
+        let never_comes = task.index == SESSION_END_INDEX && !self.known_runs.contains(&task.run);
+        self.reading.spawn_blocking(move || answer(&path, &asked, never_comes));
         None
     }
 
@@ -49,10 +61,14 @@ impl OutputReads {
     }
 }
 
-fn answer(path: &Path, asked: &ReadOutput) -> OutputPart {
+/// `never_comes`: a missing file will not be written, so the reader must not wait for it.
+fn answer(path: &Path, asked: &ReadOutput, never_comes: bool) -> OutputPart {
     let part = OutputPart { id: asked.id, offset: asked.offset, ..Default::default() };
     match read(path, asked) {
         Ok((data, file_bytes)) => OutputPart { data: data.into(), file_bytes, found: true, ..part },
+        Err(error) if error.kind() == io::ErrorKind::NotFound && never_comes => {
+            OutputPart { error: "the worker was restarted".to_owned(), ..part }
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound => part,
         Err(error) => OutputPart { error: format!("{}: {error}", path.display()), ..part },
     }
