@@ -154,6 +154,13 @@ pub enum Effect {
         /// The attempt that failed.
         attempt: u32,
     },
+    /// No worker is left that could confirm a failure, so any worker may retry the task.
+    RetriedUnconfirmed {
+        /// Task that is retried.
+        task: TaskRef,
+        /// The attempt that failed.
+        attempt: u32,
+    },
     /// A failed attempt is blamed on its worker and not on the test.
     Reclassed {
         /// Task of the attempt.

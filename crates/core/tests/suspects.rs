@@ -7,6 +7,7 @@ use harness::{RUN, World, after, task};
 use muster_core::{Effect, explain};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;
+use muster_proto::version::LOG_ENTRY_FORMAT;
 
 fn confirming() -> RunOptions {
     let mut options = RunOptions { infra_retries: 3, ..Default::default() };
@@ -84,26 +85,58 @@ fn quarantine(worker: &str, quarantined: bool) -> Kind {
     Kind::QuarantineWorker(QuarantineWorker { worker: worker.into(), quarantined, reason: "smells".into() })
 }
 
-#[test]
-fn failure_is_final_if_witness_leaves() {
+/// Returns a world for each way in which w2 can leave after a task has ended on w1.
+fn without_witness(options: &RunOptions, format: u32, outcome: Outcome) -> Vec<World> {
     let gone: [fn(&mut World); 3] = [
         |world| drop(world.lose(2, false)),
         |world| drop(world.apply(Kind::DrainWorker(DrainWorker { session: 2, draining: true, ..Default::default() }))),
         |world| drop(world.apply(quarantine("w2", true))),
     ];
-    for (leased, gone) in [false, true].into_iter().flat_map(|leased| gone.map(|gone| (leased, gone))) {
-        let mut world = world(1, 2);
+    let mut worlds = Vec::new();
+    for (leased, (way, gone)) in
+        [false, true].into_iter().flat_map(|at| gone.into_iter().enumerate().map(move |way| (at, way)))
+    {
+        let mut world = World { format, ..World::new() };
+        world.open(options.clone()).expect("opened");
+        world.add(0, vec![task("a")]).expect("added");
+        world.seal(1).expect("sealed");
+        let (_, _) = (world.register("w1", 1), world.register("w2", 1));
         world.grant(0, 1);
-        world.finish(0, Outcome::Crashed).expect("taken");
+        world.finish(0, outcome).expect("taken");
         if leased {
             assert_eq!(world.grant(0, 2), 1);
         }
         gone(&mut world);
-        if world.result(0).is_none() {
+        if leased && way > 0 {
             world.finish(0, Outcome::Preempted).expect("it was being executed");
         }
-        assert_eq!(world.result(0), Some(TaskResult::Crashed), "as it was on the first worker");
-        assert_eq!(world.summary().verdict(), Verdict::Failed);
+        worlds.push(world);
+    }
+    worlds
+}
+
+#[test]
+fn failure_is_final_if_witness_leaves() {
+    let retrying = RunOptions { crash_retries: 1, ..confirming() };
+    let elsewhere = RunOptions { retry_elsewhere: RetryElsewhere::Require.into(), ..retrying.clone() };
+    for (options, format) in [(confirming(), LOG_ENTRY_FORMAT), (elsewhere, LOG_ENTRY_FORMAT), (retrying, 6)] {
+        for world in without_witness(&options, format, Outcome::Crashed) {
+            assert_eq!(world.result(0), Some(TaskResult::Crashed), "as it was on the first worker");
+            assert_eq!(world.summary().verdict(), Verdict::Failed);
+        }
+    }
+}
+
+#[test]
+fn retry_remains_if_witness_leaves() {
+    let options = RunOptions { retries: 1, ..confirming() };
+    for (second, result) in [(Outcome::Passed, TaskResult::Flaky), (Outcome::Failed, TaskResult::Failed)] {
+        for mut world in without_witness(&options, LOG_ENTRY_FORMAT, Outcome::Failed) {
+            assert_eq!(world.ledger(), Ledger { selected: 1, pending: 1, ..Default::default() });
+            assert_eq!(world.grant(0, 1), 1);
+            world.finish(0, second).expect("taken");
+            assert_eq!(world.result(0), Some(result));
+        }
     }
 }
 

@@ -152,6 +152,11 @@ pub(crate) enum Fact<'a> {
         /// The task.
         task: TaskRef,
     },
+    /// No worker is left that could confirm a failure, so any worker may retry the task.
+    RetriedUnconfirmed {
+        /// The task.
+        task: TaskRef,
+    },
     /// A failed attempt is blamed on its worker.
     Reclassed {
         /// Task of the attempt.

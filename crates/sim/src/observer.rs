@@ -286,6 +286,7 @@ impl Observer {
             Effect::Retried { task, .. } => sink(&Fact::Retried { task }),
             Effect::RetriesSpent { run } => sink(&Fact::RetriesSpent { run }),
             Effect::Suspected { task, .. } => sink(&Fact::Suspected { task }),
+            Effect::RetriedUnconfirmed { task, .. } => sink(&Fact::RetriedUnconfirmed { task }),
             Effect::Reclassed { task, attempt } => {
                 let attempts = state.task(task).map_or(&[][..], |task| task.attempts());
                 let reclassed = attempts.iter().find(|reclassed| reclassed.number == attempt);

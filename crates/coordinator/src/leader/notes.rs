@@ -20,6 +20,7 @@ impl MainLoop {
                 | Effect::Recorded { task: TaskRef { run, .. } }
                 | Effect::Retried { task: TaskRef { run, .. }, .. }
                 | Effect::Suspected { task: TaskRef { run, .. }, .. }
+                | Effect::RetriedUnconfirmed { task: TaskRef { run, .. }, .. }
                 | Effect::Reclassed { task: TaskRef { run, .. }, .. }
                 | Effect::Cancelling { run }
                 | Effect::RetriesSpent { run } => {
@@ -44,7 +45,9 @@ impl MainLoop {
     fn send_note(&self, effect: Effect) {
         match effect {
             Effect::WorkerJoined { session } => self.note_joined(session),
-            Effect::Retried { task, attempt } if self.shared.signals.is_watched(task.run) => {
+            Effect::Retried { task, attempt } | Effect::RetriedUnconfirmed { task, attempt }
+                if self.shared.signals.is_watched(task.run) =>
+            {
                 let retried = self.shared.read(|state| retried(state, task, attempt));
                 retried.iter().for_each(|note| self.shared.signals.note(Some(task.run), note));
             }
@@ -87,6 +90,7 @@ impl MainLoop {
             }
             Effect::Retried { .. }
             | Effect::Suspected { .. }
+            | Effect::RetriedUnconfirmed { .. }
             | Effect::Reclassed { .. }
             | Effect::TestCircuitMoved { .. }
             | Effect::Dispatch { .. }

@@ -9,7 +9,11 @@ use crate::effect::Effect;
 use crate::fault::backoff;
 use crate::fault::judge::{Blame, Facts, Judgement, Next, RetryLimit, Unconfirmed, judge, result_of};
 use crate::planted::{self, Bug};
+use crate::state::task::outcome_of;
 use crate::state::{Phase, State, Suspicion, Task};
+
+/// First format of log entries in which a failure that nobody can confirm is retried.
+const RETRIES_UNCONFIRMED: u32 = 7;
 
 /// An attempt whose lease was freed and whose report is kept.
 pub(super) struct Ended {
@@ -29,7 +33,47 @@ impl State {
             self.blame(context, ended, blame);
         }
         self.count_retry(context, ended.at, judgement);
+        self.test_retries(context, ended.at, judgement.counts_as, &judgement.next);
         self.take_next_step(context, ended, judgement);
+    }
+
+    /// Retries a waiting suspect task on any worker, if its failure alone would have been retried. Returns false if not.
+    pub(super) fn retry_unconfirmed(&mut self, context: &mut Context, at: TaskRef) -> bool {
+        let Some((attempt, judgement)) = self.judge_alone(context, at) else { return false };
+        self.count_retry(context, at, judgement);
+        if matches!(judgement.next, Next::End(_)) {
+            return false;
+        }
+        self.stored.totals.retries += 1;
+        let run = self.stored.runs.get(&at.run).expect("the caller found it");
+        self.index.dequeue(at, run.task(at.index).expect("the caller found it"));
+        self.clear_suspicion(at);
+        let run = self.stored.runs.get(&at.run).expect("the caller found it");
+        self.index.enqueue(at, run.task(at.index).expect("the caller found it"), run.is_suite(), self.stored.log_time);
+        context.effects.push(Effect::RetriedUnconfirmed { task: at, attempt });
+        true
+    }
+
+    /// Judges a suspect failure as if there had never been another worker. Also returns the number of its attempt.
+    fn judge_alone(&self, context: &Context, at: TaskRef) -> Option<(u32, Judgement)> {
+        let run = self.run(at.run)?;
+        if context.format < RETRIES_UNCONFIRMED || run.retry_policy(at.index).requires_another() {
+            return None;
+        }
+        let (attempts, worker) = (run.task(at.index)?.attempts(), &run.suspicion(at.index)?.worker);
+        let position =
+            attempts.iter().rposition(|attempt| *attempt.worker == **worker && outcome_of(attempt).is_failure())?;
+        let failed = &attempts[position];
+        let ended = Ended { at, number: failed.number, worker: Arc::clone(worker), outcome: outcome_of(failed) };
+        let facts = Facts {
+            attempts: &attempts[..=position],
+            unconfirmed: None,
+            may_confirm: false,
+            // The test's circuit has allowed another attempt when the failure became suspect.
+            circuit_refuses: false,
+            ..self.facts(context, &ended)
+        };
+        Some((ended.number, judge(&facts)))
     }
 
     fn update_circuits(&mut self, context: &mut Context, &Ended { at, ref worker, outcome, .. }: &Ended) {
@@ -49,7 +93,7 @@ impl State {
             worker: &suspicion.worker,
             distrusted: self.is_distrusted(&suspicion.worker),
             result: suspicion.result,
-            has_witness: task.fit().is_some_and(|fit| self.has_witness(fit)),
+            may_wait: context.format >= RETRIES_UNCONFIRMED || task.fit().is_some_and(|fit| self.has_witness(fit)),
         });
         Facts {
             outcome,
@@ -100,7 +144,6 @@ impl State {
             }
             None => {}
         }
-        self.test_retries(context, at, counts_as, &next);
     }
 
     fn take_next_step(&mut self, context: &mut Context, ended: &Ended, judgement: Judgement) {
@@ -120,6 +163,9 @@ impl State {
                 self.forget_probe(at, worker);
                 self.prefer_another(at, backoff_ms);
                 self.requeue(at, backoff_ms, front);
+                // The last worker that could confirm the failure may be gone.
+                let is_suspect = self.run(at.run).is_some_and(|run| run.suspicion(at.index).is_some());
+                self.index.settle_due |= is_suspect && context.format >= RETRIES_UNCONFIRMED;
                 if outcome != Outcome::Returned {
                     context.effects.push(Effect::Retried { task: at, attempt: number });
                 }

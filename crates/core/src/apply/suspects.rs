@@ -1,7 +1,8 @@
 //! Failures that are not final until another worker has executed the test: decides which failures are in doubt, and
 //! what the other worker's result means for them.
 //!
-//! Such a failure becomes final if no other worker is left that could confirm it, or if the run is cancelled.
+//! If no other worker is left that could confirm such a failure, the task is retried or the failure becomes final. It
+//! also becomes final if the run is cancelled.
 
 use std::sync::Arc;
 
@@ -115,14 +116,15 @@ impl State {
         context.effects.extend(reclassed);
     }
 
-    /// Makes failures final if no worker is left that could confirm them.
+    /// Ends the wait of failures if no worker is left that could confirm them.
     pub(super) fn settle_suspects(&mut self, context: &mut Context) {
         let suspects: Vec<_> = self.index.suspects.values().flatten().copied().collect();
         for (run, index) in suspects {
             let at = TaskRef::at(run, index);
             let Some(task) = self.task(at) else { continue };
             let waits = matches!(task.phase(), Phase::Pending { .. });
-            if waits && task.fit().is_some_and(|fit| !self.has_witness(fit)) {
+            let is_alone = waits && task.fit().is_some_and(|fit| !self.has_witness(fit));
+            if is_alone && !self.retry_unconfirmed(context, at) {
                 self.end_suspect(context, at);
                 self.end_run_if_done(context, run);
             }

@@ -48,8 +48,8 @@ pub struct Unconfirmed<'a> {
     pub distrusted: bool,
     /// Result of the task, unless another worker refutes the failure.
     pub result: TaskResult,
-    /// A worker is left that could check the failure.
-    pub has_witness: bool,
+    /// The task may wait for another worker. If not, the failure is final.
+    pub may_wait: bool,
 }
 
 /// The decision about an ended attempt.
@@ -172,7 +172,7 @@ fn by_budget(facts: &Facts<'_>, outcome: Outcome, failures: Failures<'_>) -> Nex
 fn while_unconfirmed(next: Next, earlier: Unconfirmed<'_>) -> Next {
     match next {
         Next::End(TaskResult::Cancelled | TaskResult::Infra) => Next::End(earlier.result),
-        Next::Retry { .. } | Next::Confirm { .. } if !earlier.has_witness => Next::End(earlier.result),
+        Next::Retry { .. } | Next::Confirm { .. } if !earlier.may_wait => Next::End(earlier.result),
         next => next,
     }
 }
@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     const ON_W1: Unconfirmed<'static> =
-        Unconfirmed { worker: "w1", distrusted: false, result: TaskResult::Failed, has_witness: true };
+        Unconfirmed { worker: "w1", distrusted: false, result: TaskResult::Failed, may_wait: true };
 
     /// Judges an attempt on w2 after a failure on w1, with two retries of each class.
     fn second(outcome: Outcome, change: impl FnOnce(&mut Facts<'_>)) -> Judgement {

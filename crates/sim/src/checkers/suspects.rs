@@ -61,7 +61,7 @@ impl Suspects {
             Fact::Granted { task, .. } => {
                 self.failed_again.remove(&key(task));
             }
-            Fact::Recorded { task, .. } => {
+            Fact::Recorded { task, .. } | Fact::RetriedUnconfirmed { task } => {
                 self.open.remove(&key(task));
                 self.failed_again.remove(&key(task));
             }
