@@ -144,12 +144,25 @@ def test_next(): pass
 #[test]
 fn quarantined_crash_in_a_single_process() {
     let rules = entry("\"*test_dies\"", "2999-12-31");
-    for (body, result) in [("os.abort()", "1 crashed"), ("time.sleep(600)", "1 timed_out")] {
+    for (body, result) in
+        [("os.abort()", "1 crashed"), ("os._exit(1)", "1 crashed"), ("time.sleep(600)", "1 timed_out")]
+    {
         let text = format!("import os, time\ndef test_sound(): pass\ndef test_dies(): {body}\n");
         let Some(suite) = Suite::new(&[("test_a.py", &text), ("muster.toml", &rules)]) else { return };
         let done = suite.muster(&["--slots", "1", "--timeout", "3s"]).exits(0);
-        done.says(&format!("quarantined: {result}")).says("WARNING pytest was killed");
+        done.says(&format!("quarantined: {result}")).says("WARNING pytest died during its last test");
     }
+}
+
+#[test]
+fn quarantine_does_not_excuse_a_killed_loader() {
+    let conftest = "import os\ndef pytest_sessionfinish(session):\n    hasattr(session.config, 'workerinput') or os.kill(os.getpid(), 9)\n";
+    let text = "import os\ndef test_sound(): pass\ndef test_dies(): os.kill(os.getpid(), 9)\n";
+    let rules = entry("\"*test_dies\"", "2999-12-31");
+    let Some(suite) = Suite::new(&[("test_a.py", text), ("conftest.py", conftest), ("muster.toml", &rules)]) else {
+        return;
+    };
+    suite.muster(&["--slots", "2"]).exits(3).says("quarantined: 1 crashed").says("pytest was killed by SIGKILL");
 }
 
 #[test]

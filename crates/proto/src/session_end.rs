@@ -10,6 +10,9 @@ const MARK: &str = "muster-end";
 /// Exit code of a session with failed tests, whose exit status a plugin has set to 0. Only without a cluster.
 pub const FORGIVEN: i32 = 86;
 
+/// Exit code of a session that ran its tests itself and died during one of them.
+pub const DIED_IN_TEST: i32 = -2;
+
 /// Variable of a runner that makes each worker leave a bundle.
 pub const BUNDLE_VARIABLE: &str = "MUSTER_BUNDLE";
 /// Variable of a runner whose end can fail the run, as a limit of coverage does.
@@ -50,7 +53,7 @@ impl BundleHead {
 pub struct SessionEnd {
     /// Output of pytest after its last test.
     pub printed: Vec<u8>,
-    /// -1 = none.
+    /// Negative = none.
     pub exit_code: i32,
     /// 0 = none.
     pub signal: u32,

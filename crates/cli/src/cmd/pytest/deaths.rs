@@ -2,7 +2,7 @@
 
 use muster_proto::v1::{Outcome, TaskRow};
 
-use super::loaded::{Trouble, killed_by};
+use super::loaded::{DIED_WITH_TEST, Trouble};
 use crate::exit_code::{FAILED, INCOMPLETE};
 use crate::report::{Event, Reports};
 
@@ -13,8 +13,8 @@ pub(crate) struct Deaths {
     of_runner: bool,
     /// muster's own processes were killed, and all of pytest with them.
     of_all: bool,
-    /// Start of the latest attempt, in milliseconds since 1970, and the signal that ended it if its test is quarantined.
-    latest: (u64, Option<u32>),
+    /// Start of the latest attempt, in milliseconds since 1970, and whether a quarantined test died in it.
+    latest: (u64, bool),
 }
 
 impl Deaths {
@@ -23,16 +23,15 @@ impl Deaths {
             let has_died = matches!(report.outcome(), Outcome::Crashed | Outcome::TimedOut);
             self.of_runner |= has_died;
             self.of_all |= matches!(report.outcome(), Outcome::Lost | Outcome::Preempted);
-            let signal = (has_died && row.quarantined).then_some(report.signal);
-            self.latest = self.latest.max((report.started_wall_ms, signal));
+            self.latest = self.latest.max((report.started_wall_ms, has_died && row.quarantined));
         }
     }
 
     /// Warns if the end of pytest may have seen only some tests. Its failure then says nothing about the run.
     pub(crate) fn explain(&self, troubles: &mut Vec<Trouble>, has_coverage: bool, reports: &mut Reports) {
         // In a single process, the last test takes the end of pytest with it. That is part of its failure.
-        if let Some(line) = self.latest.1.filter(|_| !has_coverage).map(killed_by) {
-            for trouble in troubles.extract_if(.., |trouble| trouble.line == line) {
+        if self.latest.1 && !has_coverage {
+            for trouble in troubles.extract_if(.., |trouble| trouble.line == DIED_WITH_TEST) {
                 reports.tell(Event::Say(&format!("WARNING {}", trouble.line)));
             }
         }

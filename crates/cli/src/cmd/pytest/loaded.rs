@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use muster_proto::session_end::FORGIVEN;
+use muster_proto::session_end::{DIED_IN_TEST, FORGIVEN};
 use muster_proto::v1::RunnersEnded;
 use tokio::sync::oneshot;
 
@@ -136,9 +136,8 @@ async fn wait(
     }
 }
 
-pub(super) fn killed_by(signal: u32) -> String {
-    format!("pytest was killed by {}: its final reports may be missing", attempt::signal_name(signal))
-}
+/// Line of the trouble if pytest ran the tests in its own process, and died during the last one.
+pub(super) const DIED_WITH_TEST: &str = "pytest died during its last test: its final reports may be missing";
 
 pub(super) fn trouble(ended: &RunnersEnded) -> Option<Trouble> {
     match (ended.exit_code, ended.signal) {
@@ -146,7 +145,14 @@ pub(super) fn trouble(ended: &RunnersEnded) -> Option<Trouble> {
         (FORGIVEN, 0) => {
             Some(Trouble { code: OK, line: "tests failed, but a plugin set pytest's exit code to 0".into() })
         }
-        (_, signal @ 1..) => Some(Trouble { code: INCOMPLETE, line: killed_by(signal) }),
+        (DIED_IN_TEST, _) => Some(Trouble { code: INCOMPLETE, line: DIED_WITH_TEST.to_owned() }),
+        (_, signal @ 1..) => {
+            let name = attempt::signal_name(signal);
+            Some(Trouble {
+                code: INCOMPLETE,
+                line: format!("pytest was killed by {name}: its final reports may be missing"),
+            })
+        }
         (code @ 1.., _) => {
             let why = "see its output above the results (a limit such as --cov-fail-under, or a plugin)";
             Some(Trouble {

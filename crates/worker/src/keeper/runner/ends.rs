@@ -107,6 +107,7 @@ impl Keeper {
             self.ended_between_tests(&runner, code, &how);
         }
         let alone = in_flight.len() == 1;
+        let in_test = !in_flight.is_empty() && !process.is_forsaken() && process.cause() != StopCause::Fenced;
         for current in in_flight.into_iter().filter(|_| !process.is_forsaken()) {
             let innocent = if alone { None } else { innocent(process, &current) };
             let mut exited = crashed(process, &runner, current);
@@ -132,7 +133,7 @@ impl Keeper {
         }
         self.hand_back(runner)?;
         if is_whole {
-            return self.whole_over(&run_id, process, stopped);
+            return self.whole_over(&run_id, process, stopped, in_test);
         }
         self.fall_back_to_template(&run_id);
         self.finish_template(now, &run_id);

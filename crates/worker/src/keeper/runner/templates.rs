@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use muster_frameworks::pytest;
 use muster_frameworks::runner_protocol::KeeperMessage;
 use muster_proto::Bytes;
-use muster_proto::session_end::{BUNDLE_FILE, bundle_beside};
+use muster_proto::session_end::{BUNDLE_FILE, DIED_IN_TEST, bundle_beside};
 use muster_proto::v1::{Prepare, RunContext, RunnerSpec, RunnersEnded, Start, StopCause, keeper_event};
 
 use super::super::attempt::Attempt;
@@ -333,14 +333,25 @@ impl Keeper {
     }
 
     /// Handles the exit of a process that had loaded the suite and ran its tests.
-    pub(super) fn whole_over(&mut self, run_id: &str, process: &Attempt, stopped: bool) -> io::Result<()> {
+    pub(super) fn whole_over(
+        &mut self,
+        run_id: &str,
+        process: &Attempt,
+        stopped: bool,
+        in_test: bool,
+    ) -> io::Result<()> {
         remove(&self.runner_dir(run_id));
         let Some(template) = self.runners.templates.get_mut(run_id) else { return Ok(()) };
         let (exit_code, signal) = process.root_status();
         if stopped && template.runners_exit_code == 0 {
             template.runners_exit_code = exit_code;
         }
-        let exit_code = if exit_code == 0 { template.runners_exit_code } else { exit_code };
+        let exit_code = match exit_code {
+            // An earlier failure of the end must not be put down to this test.
+            _ if in_test && template.runners_exit_code == 0 => DIED_IN_TEST,
+            0 => template.runners_exit_code,
+            code => code,
+        };
         if !template.ending && process.cause() != StopCause::Fenced {
             template.stage = Stage::Over { exit_code, signal };
             return Ok(());
