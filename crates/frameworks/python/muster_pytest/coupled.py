@@ -8,25 +8,27 @@ from __future__ import annotations
 import dis
 import re
 from collections import Counter, defaultdict
+from itertools import takewhile
 from pathlib import PosixPath
-from types import FunctionType
+from types import CodeType, FunctionType
 from typing import Any, NamedTuple
 
 import pytest
 
-from muster_pytest import gathering, records, state
+from muster_pytest import gathering, records, skipping, state
 
 STORE_GLOBAL, STORE_ATTR, STORE_SUBSCR = (dis.opmap[name] for name in ("STORE_GLOBAL", "STORE_ATTR", "STORE_SUBSCR"))
 FILLING = frozenset(("add", "append", "extend", "insert", "setdefault", "update"))
 SETUPS = ("setUp", "setUpClass", "setup_method", "setup_class", "setup_function", "setup_module")
 # Size of the bytecode up to which a test is disassembled, which is slow.
 SHORT_TEST_BYTES = 600
-# Calls that create or delete a file. `open` also needs a mode.
+# Calls that create or delete a file. Those that open one also need a mode.
 WRITING = frozenset(("write_text", "write_bytes", "unlink", "rmtree", "sqlite3"))
-OPENING = WRITING | {"open"}
+OPENING = WRITING | {"open", "FileHandler", "basicConfig"}
 MODES = frozenset(("w", "wb", "w+", "wt"))
 # Code that mentions one of these probably has a directory of its own.
 PRIVATE = re.compile(r"tmp|temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|patch", re.IGNORECASE)
+LISTING, DELETING = frozenset(("glob", "rglob", "iterdir", "listdir", "scandir")), frozenset(("remove", "unlink"))
 FILE_NAME = re.compile(r"[\w./-]*\w\.[a-z]\w{0,6}")
 
 
@@ -35,13 +37,29 @@ def sets_attribute_of_pytest(function: FunctionType) -> bool:
     return any(step.opname == "STORE_ATTR" and steps[at - 1].argval == "pytest" for at, step in enumerate(steps))
 
 
+def empties_directory(code: CodeType) -> bool:
+    """Whether a fixture begins by emptying a directory. That one is not new, so another process would empty it again."""
+    if "rmtree" not in code.co_names and DELETING.isdisjoint(code.co_names):
+        return False
+    arguments = set(code.co_varnames[: code.co_argcount]) - {"self", "cls", "request", "pytestconfig"}
+    if arguments or any(map(PRIVATE.search, (*code.co_names, *code.co_varnames))):
+        return False
+    setup = takewhile(lambda step: step.opname != "YIELD_VALUE", dis.get_instructions(code))
+    names = {step.argval for step in setup if step.opcode in dis.hasname}
+    return "rmtree" in names or not (LISTING.isdisjoint(names) or DELETING.isdisjoint(names))
+
+
 class Fixture(NamedTuple):
     # It gives an empty container to several tests.
     is_empty: bool
     # It gathers something, and checks or writes that at the end of the module.
     is_checked: bool
+    # It empties a directory for several tests.
+    clears: bool
     # Files with fixed names.
     written: set[str]
+    # Its code, if it may skip a test.
+    skips: CodeType | None
 
 
 class Coupled:
@@ -58,6 +76,7 @@ class Coupled:
         # By the id of an empty container of a class: the classes whose tests name it, with their files.
         self.users: dict[int, dict[int, str]] = defaultdict(dict)
         self.filled: set[int] = set()
+        self.skipping = skipping.Skipping()
         writers: dict[str, Counter[str]] = defaultdict(Counter)
         known: dict[int, set[str]] = {}
         for item, file in files.items():
@@ -74,6 +93,8 @@ class Coupled:
         for users in map(self.users.__getitem__, self.filled):
             if len(users) > 1:
                 (self.alone if len(set(users.values())) == 1 else self.joined).update(users.values())
+        for names in self.skipping.coupled():
+            (self.alone if len(names) == 1 else self.joined).update(names)
 
     def look_at(self, item: pytest.Function, info: Any, file: str) -> set[str]:
         """Notes whether the test shares a variable. Returns the fixed files that it or its fixtures write."""
@@ -88,10 +109,13 @@ class Coupled:
             if self.uses_variable(function):
                 self.alone.add(file)
             self.note_attributes(item, function, file)
+            self.skipping.note(function.__code__, file)
             names = names | self.written_by(function)
         for name, definitions in info.name2fixturedefs.items():
             fixture = self.of_fixture(definitions[-1])
-            if fixture.is_checked or (fixture.is_empty and name in info.argnames):
+            if fixture.skips is not None:
+                self.skipping.note(fixture.skips, file)
+            if fixture.is_checked or fixture.clears or (fixture.is_empty and name in info.argnames):
                 (self.alone if definitions[-1].scope == "module" else self.joined).add(file)
             names = names | fixture.written
         return set() if names and any(map(PRIVATE.search, info.argnames)) else names
@@ -111,8 +135,11 @@ class Coupled:
     def of_fixture(self, definition: pytest.FixtureDef[object]) -> Fixture:
         if id(definition) not in self.fixtures:
             function = gathering.unwrap(definition.func) if gathering.is_own(definition.func) else None
+            is_shared = definition.scope not in ("function", "class")
             self.fixtures[id(definition)] = Fixture(
-                is_empty=function is not None and definition.scope not in ("function", "class") and records.gives_empty(function),
+                is_empty=function is not None and is_shared and records.gives_empty(function),
+                clears=function is not None and is_shared and empties_directory(function.__code__),
+                skips=function.__code__ if function is not None and not skipping.SKIPS.isdisjoint(function.__code__.co_names) else None,
                 is_checked=function is not None and definition.scope == "module" and bool(records.used_after(function)),
                 written=self.written_by(function) if function is not None else set(),
             )

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import ast
+import os
 import re
 import signal
+from typing import TYPE_CHECKING
 
 import pytest
 
 from muster_pytest import anew, child, forking, gathering, loops, opened, order, records
+
+if TYPE_CHECKING:
+    from types import FunctionType
 
 # Options of any plugin, or of the suite itself, by which expected results are written anew.
 REWRITES = re.compile(r"(^|_)(update|regen|regenerate|rewrite|overwrite|bless)(_|$)")
@@ -22,6 +28,7 @@ SHARING = (
 # By these the suite's own files begin and end something for the whole session.
 BEGINS = ("pytest_configure", "pytest_sessionstart")
 ENDS = ("pytest_sessionfinish", "pytest_unconfigure")
+WITH_NEXT_TEST = ("pytest_runtest_protocol", "pytest_runtest_teardown")
 # What inline-snapshot does beside reporting.
 INLINE_CHANGES = ("create", "fix", "trim", "update", "review")
 
@@ -34,6 +41,7 @@ def reason(session: pytest.Session) -> str:
         or of_order(session.items)
         or of_timer()
         or loops.wrapping(session.config)
+        or of_last_test(session.config)
         or gathering.reason(session)
         or records.reason(session.items)
         or of_locks(session)
@@ -97,6 +105,25 @@ def of_order(items: list[pytest.Item]) -> str:
 def of_timer() -> str:
     """A forked process inherits no timer."""
     return "the suite has set an alarm for the whole session" if signal.getitimer(signal.ITIMER_REAL)[0] else ""
+
+
+def of_last_test(config: pytest.Config) -> str:
+    """Each process has a last test of its own, and may learn only afterwards that it was the last."""
+    for name in WITH_NEXT_TEST:
+        for hook in getattr(config.hook, name).get_hookimpls():
+            function = gathering.unwrap(hook.function)
+            if function is not None and "nextitem" in hook.argnames and gathering.is_own(function) and waits_for_last(function):
+                return f"{name} in {os.path.basename(function.__code__.co_filename)} does something after the last test"
+    return ""
+
+
+def waits_for_last(function: FunctionType) -> bool:
+    """Whether a hook asks if there is a next test, but not which one. Other hooks look for the end of a file or class."""
+    nodes = records.nodes_of(function)
+    if any(isinstance(node, ast.Attribute) and getattr(node.value, "id", "") == "nextitem" for node in nodes):
+        return False
+    tests = (node.test for node in nodes if isinstance(node, (ast.If, ast.IfExp)))
+    return any(getattr(part, "id", "") == "nextitem" for test in tests for part in ast.walk(test))
 
 
 def of_locks(session: pytest.Session) -> str:

@@ -111,6 +111,12 @@ def test_files_of_a_collector_of_the_suite_are_groups(suite, keeper):
         (True, "class TestA:\n    def setup_method(self): open('a.txt', 'w')\n    def test_0(self): ...\n    def test_1(self): ..."),
         (True, "class Base:\n    seen = []\n    def test_0(self): self.seen.append(1)\nclass TestA(Base): ...\nclass TestB(Base): ..."),
         (True, "class TestA:\n    s = {}\n    def test_0(self): self.s\n    class TestB:\n        def test_1(self): TestA.s[1] = 2"),
+        (True, "import os\ndef test_0(): os.environ['ID'] = '1'\ndef test_1(): os.getenv('ID') or pytest.skip()"),
+        (True, "class S: id = None\ndef test_0(): S.id = 1\n@pytest.fixture\ndef id(): S.id or pytest.skip()\ndef test_1(id): ..."),
+        (True, "import shutil\n@pytest.fixture(scope='module')\ndef out(): shutil.rmtree('out', True)\ndef test_0(out): ..."),
+        (True, "import logging\n@pytest.mark.parametrize('n', 'ab')\ndef test_0(n): logging.FileHandler('run.log', mode='w')"),
+        (False, "import os\ndef test_0(): os.environ['ID'] = '1'\ndef test_1(): os.getenv('CI') or pytest.skip(); os.getenv('ID')"),
+        (False, "import shutil\n@pytest.fixture(scope='module')\ndef out():\n    yield\n    shutil.rmtree(new)\ndef test_0(out): ..."),
         (False, "class Base:\n    options = {}\n    def test_0(self): self.options\nclass TestA(Base): ...\nclass TestB(Base): ..."),
         (False, "@pytest.fixture(scope='module')\ndef ids(): return dict(a=1)\ndef test_0(ids): ..."),
         (False, "NAMES = ['a']\nUNUSED = []\ndef test_0(): assert NAMES"),
@@ -123,6 +129,14 @@ def test_tests_that_share_a_variable_or_a_file_are_one_group(suite, keeper, coup
     suite(test_a=f"import pytest\n{text}\n")
     keeper.load()
     assert set(marks(keeper).values()) == {"test_a.py" if coupled else ""}
+
+
+def test_a_skip_joins_the_file_that_decides_it(suite, keeper):
+    reads = "import pytest, state\ndef test_0(): state.DATA['id'] or pytest.skip()\n"
+    writes = "import state\ndef test_0(): state.DATA['id'] = 1\n"
+    suite(state="DATA = {'id': None}\n", test_a=writes, test_b="def test_0(): pass\n", test_c=reads)
+    keeper.load()
+    assert list(marks(keeper).values()) == ["order", "", "order"]
 
 
 def test_files_that_write_the_same_file_are_one_group_unless_marked(suite, keeper):

@@ -55,6 +55,14 @@ def test_options_of_pytest_that_depend_on_the_order(reason, option):
     assert option in reason(option, test_a=TEST)
 
 
+@pytest.mark.parametrize(
+    ("condition", "waits"), [("nextitem is None", True), ("not nextitem", True), ("not nextitem or nextitem.cls != item.cls", False)]
+)
+def test_a_hook_that_waits_for_the_last_test(reason, condition, waits):
+    conftest = f"def pytest_runtest_teardown(item, nextitem):\n    if {condition}: print('end')\n"
+    assert ("after the last test" in reason(conftest=conftest, test_a=TEST)) == waits
+
+
 def test_an_option_that_writes_expected_results(reason):
     assert reason(conftest=OPTION, test_a=TEST) == ""
     assert reason("--update-menus", conftest=OPTION, test_a=TEST) == "--update-menus rewrites files that tests share"
