@@ -346,7 +346,7 @@ fn run_code(code: &str, goflags: &str, args: &str) -> Option<Done> {
     module.sandbox.write("other/a_test.go", "package other\nimport \"testing\"\nfunc TestOther(t *testing.T) {}\n");
     let head = "package m\nimport (\"flag\"; \"os\"; \"testing\")\nvar _, _ = flag.Parse, os.Exit\n";
     module.sandbox.write("a_test.go", format!("{head}{code}\n"));
-    let mut command = module.sandbox.muster(format!("run -- {args}").split_whitespace());
+    let mut command = module.sandbox.muster(format!("run -- {args}").split(' ').filter(|word| !word.is_empty()));
     module.environment(&mut command);
     command.env("GOFLAGS", goflags);
     Some(module.sandbox.start_command("run", command).wait())
@@ -378,6 +378,39 @@ fn tests_get_their_own_flags() {
         let Some(done) = run_code(tests, goflags, args) else { return };
         done.exits(0).says("1 selected = 1 passed");
     }
+}
+
+#[test]
+fn exec_flag_starts_the_programs() {
+    // The second test runs in another process, which gets more flags.
+    let tests = "func TestA(t *testing.T) { os.Exit(3) }\n\
+                 func TestB(t *testing.T) { if os.Getenv(\"A\") != \"1\" { t.Fail() } }";
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let wrapper = dir.path().join("with-a");
+    fs::write(&wrapper, "#!/bin/sh\nA=1 exec \"$@\"\n").expect("writable");
+    fs::set_permissions(&wrapper, std::os::unix::fs::PermissionsExt::from_mode(0o755)).expect("ours");
+    for (goflags, args) in [("-exec=false", ". -exec=env\tA=1"), (&format!("-exec={}", wrapper.display()), ".")] {
+        let Some(done) = run_code(tests, goflags, args) else { return };
+        done.exits(1).says("2 selected = 1 passed + 1 ");
+    }
+}
+
+#[test]
+fn cluster_uses_exec_and_ignores_failfast() {
+    let Some(module) = Module::new("whole") else { return };
+    let sandbox = &Sandbox::new();
+    let tests = "package m\nimport (\"os\"; \"testing\")\nfunc TestA(t *testing.T) { t.Fail() }\n\
+                 func TestB(t *testing.T) { if os.Getenv(\"A\") != \"1\" { t.Fail() } }";
+    sandbox.write("project/go.mod", "module m\n\ngo 1.19\n");
+    sandbox.write("project/a_test.go", tests);
+    let nodes = Nodes::start(sandbox, 1);
+    let _workers = ["w1", "w2"].map(|name| nodes.worker(sandbox, name, "--slots 1"));
+    let mut command =
+        sandbox.muster(nodes.line("run").split_whitespace().chain(["--", "-failfast", "-exec", "env A=1"]));
+    module.environment(&mut command);
+    command.current_dir(sandbox.path("project"));
+    let done = sandbox.start_command("run", command).wait();
+    done.exits(1).says("-failfast is ignored").says("2 selected = 1 passed + 1 failed");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use super::exec;
 use super::pattern::{alternatives, split};
 use crate::refused::{Refused, refuse};
 
@@ -21,6 +22,8 @@ pub struct Arguments {
     pub skip: Option<String>,
     /// Value of `-coverprofile`, which is not among [`Self::flags`].
     pub profile: Option<String>,
+    /// Words before the path of each program, as from `-exec`. That flag is not among [`Self::flags`].
+    pub(super) wrapper: Vec<String>,
     /// Value of `-outputdir`.
     pub output_dir: Option<String>,
     /// True if the output of all tests is shown, also of those that pass: `-v`.
@@ -35,12 +38,11 @@ const BUILDS: &str = "muster runs what it builds; to build only, use go test";
 const MEASURES: &str = "muster runs tests; to measure, use go test";
 const SEEDS: &str = "muster runs the seeds of fuzz tests; to find new ones, use go test";
 /// Flags that muster sets itself or cannot accept, and why.
-const REFUSED: [Refused; 17] = [
+const REFUSED: [Refused; 16] = [
     ("-c", BUILDS),
     ("-o", BUILDS),
     ("-n", BUILDS),
     ("-i", BUILDS),
-    ("-exec", "muster sets it itself"),
     ("-json", "muster reads the output itself; --events FILE before the -- writes JSON, --junit FILE a report"),
     ("-list", "muster lists the tests itself; to select tests, use -run"),
     ("-bench", MEASURES),
@@ -116,6 +118,11 @@ pub fn program_flags(args: &[String]) -> impl Iterator<Item = &str> {
     })
 }
 
+/// Returns the position of the first argument in the command of a test program. muster begins the arguments with `-test.v`.
+pub fn first_argument(argv: &[String]) -> usize {
+    argv.iter().position(|word| word.starts_with("-test.v=")).unwrap_or(1).min(argv.len())
+}
+
 /// Turns `-test.run X` into `-test.run=X`. Go does that itself, except after `-args`.
 pub(super) fn with_joined_values(args: Vec<String>) -> Vec<String> {
     let (mut joined, mut words) = (Vec::new(), args.into_iter());
@@ -133,7 +140,7 @@ impl Arguments {
     /// # Errors
     /// Returns a message for an argument that muster cannot pass on.
     pub fn read(words: &[OsString]) -> Result<Self, String> {
-        let mut read = Self::default();
+        let (mut read, mut exec) = (Self::default(), None);
         let text = |word: &OsString| {
             word.clone().into_string().map_err(|word| format!("{} is not UTF-8, which Go requires", word.display()))
         };
@@ -159,11 +166,14 @@ impl Arguments {
                 value = words.next_if(|next| !next.starts_with('-') || WITH_ANY_VALUE.contains(&name.as_str()));
                 given.extend(value.clone());
             }
-            if name != "coverprofile" {
-                read.flags.append(&mut given);
+            match name.as_str() {
+                "exec" => exec = Some(value.clone().ok_or("-exec needs a command, such as sudo")?),
+                "coverprofile" => {}
+                _ => read.flags.append(&mut given),
             }
             read.note(&name, value)?;
         }
+        read.wrapper = exec::wrapper(exec.as_deref())?;
         Ok(read)
     }
 
@@ -283,6 +293,8 @@ mod tests {
             ("-test.bench .", "go test"),
             ("-c", "builds"),
             ("-p 0", "1"),
+            ("-exec", "sudo"),
+            ("-exec 'a", "quote"),
         ] {
             assert!(read(line).expect_err("refused").contains(word), "{line}");
         }

@@ -122,7 +122,7 @@ impl<'a> Packages<'a> {
     /// Lists the tests of a package, and reports them.
     fn add(&self, mut start: Start) -> io::Result<()> {
         start.args = with_joined_values(start.args);
-        let selection = Arguments::of_program(&start.args);
+        let selection = Arguments { wrapper: self.wrapper().to_vec(), ..Arguments::of_program(&start.args) };
         start.args.retain(|word| !is_replaced(word));
         self.profile.as_ref().map_or(Ok(()), Profile::begin)?;
         let listed = listing::list(&start, &selection);
@@ -135,10 +135,10 @@ impl<'a> Packages<'a> {
         match listed {
             Err(why) => {
                 listing.notices.push(format!("{name} cannot list its tests ({why}): it runs as a whole"));
-                listing.wholes.push(Whole { name, command: whole(start, run) });
+                listing.wholes.push(Whole { name, command: whole(self.wrapper(), start, run) });
             }
             Ok(tests) if tests.is_empty() && listing::has_main(start) => {
-                let whole = Whole { name, command: whole(start, run) };
+                let whole = Whole { name, command: whole(self.wrapper(), start, run) };
                 if !listing::has_no_tests(start) {
                     self.unselected.lock().unwrap_or_else(PoisonError::into_inner).push(whole);
                     return Ok(());
@@ -187,10 +187,15 @@ impl<'a> Packages<'a> {
         program
     }
 
+    fn wrapper(&self) -> &[String] {
+        &self.request.arguments.wrapper
+    }
+
     fn argv(&self, start: &Start, run: Option<&str>) -> Vec<String> {
         let run = run.map(|run| format!("-test.run={run}"));
         let profile = self.profile.as_ref().map(|profile| format!("-test.coverprofile={}", profile.path()));
-        let head = start.program.clone().into_iter().chain([VERBOSE.to_owned()]).chain(run).chain(profile);
+        let head =
+            self.wrapper().iter().chain(&start.program).cloned().chain([VERBOSE.to_owned()]).chain(run).chain(profile);
         head.chain(start.args.iter().filter(|word| *word != QUIET).cloned()).collect()
     }
 }
@@ -202,11 +207,11 @@ const QUIET: &str = "-test.v=false";
 /// Variables that muster sets to record the starts.
 const OURS: [&str; 2] = [KEEP_VARIABLE, WORK_VARIABLE];
 
-fn whole(start: &Start, run: Option<&str>) -> CommandSpec {
+fn whole(wrapper: &[String], start: &Start, run: Option<&str>) -> CommandSpec {
     let run = run.map(|run| format!("-test.run={run}"));
     let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
     CommandSpec {
-        argv: start.program.iter().chain(&run).chain(&start.args).map(|word| bytes(word)).collect(),
+        argv: wrapper.iter().chain(&start.program).chain(&run).chain(&start.args).map(|word| bytes(word)).collect(),
         cwd: bytes(&start.cwd),
         env: start.added(&OURS).map(|(key, value)| EnvVar { key: bytes(key), value: bytes(value) }).collect(),
         list: None,

@@ -15,16 +15,16 @@ use crate::process;
 
 /// Returns the selected tests, in Go's order.
 pub(super) fn list(start: &Start, arguments: &Arguments) -> Result<Vec<String>, String> {
-    let (meant, skipped) = (arguments.listed(), arguments.skipped());
+    let (meant, skipped, wrapper) = (arguments.listed(), arguments.skipped(), &arguments.wrapper);
     match named(start, &meant, skipped.as_deref()) {
         // Go starts such a program, too, and its `init` may fail.
-        Some(tests) if tests.is_empty() && !has_main(start) => return ask(start, "^$").map(|_| tests),
+        Some(tests) if tests.is_empty() && !has_main(start) => return ask(start, wrapper, "^$").map(|_| tests),
         Some(tests) => return Ok(tests),
         None => {}
     }
-    let mut tests = ask(start, &meant)?;
+    let mut tests = ask(start, wrapper, &meant)?;
     if let Some(skipped) = skipped {
-        let skipped = ask(start, &skipped)?;
+        let skipped = ask(start, wrapper, &skipped)?;
         tests.retain(|test| !skipped.contains(test));
     }
     Ok(tests)
@@ -69,9 +69,10 @@ fn tests_of_main(text: &str) -> Option<Vec<String>> {
     Some(tests)
 }
 
-fn ask(start: &Start, pattern: &str) -> Result<Vec<String>, String> {
-    let program = start.program.as_deref().ok_or("it has no name")?;
-    let mut command = Command::new(program);
+fn ask(start: &Start, wrapper: &[String], pattern: &str) -> Result<Vec<String>, String> {
+    let mut words = wrapper.iter().chain(&start.program);
+    let mut command = Command::new(words.next().ok_or("it has no name")?);
+    command.args(words);
     // This flag comes first, because the program reads no flags after the first other argument.
     command.arg(format!("-test.list={pattern}")).args(&start.args);
     command.current_dir(&start.cwd).env_clear().envs(start.env.iter().map(|(key, value)| (key, value)));

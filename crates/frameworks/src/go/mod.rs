@@ -10,6 +10,7 @@ mod build;
 pub mod capture;
 pub mod collect;
 pub mod detect;
+mod exec;
 mod listing;
 mod names;
 pub mod pattern;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use muster_frameworks::go::arguments::program_flags;
+use muster_frameworks::go::arguments::{first_argument, program_flags};
 use muster_frameworks::runner_protocol::Program;
 
 /// Arguments of the program that matter here.
@@ -30,7 +30,7 @@ impl TestFlags {
     pub(super) fn of(program: &Program) -> Self {
         let mut asked = Self { twins: program.twins.iter().cloned().collect(), ..Self::default() };
         let (mut count, mut cpus, mut verbose) = (1, 1, 0);
-        for flag in program_flags(program.argv.get(1..).unwrap_or_default()) {
+        for flag in program_flags(&program.argv[first_argument(&program.argv)..]) {
             let Some((name, value)) = flag.strip_prefix("-test.").and_then(|flag| flag.split_once('=')) else {
                 continue;
             };

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use muster_frameworks::go::arguments::first_argument;
 use muster_frameworks::go::pattern;
 use muster_frameworks::runner_protocol::{Item, Program};
 
@@ -80,7 +81,7 @@ fn told<'a>(
     let run =
         if is_all(program, names.len()) { own } else { Some(pattern::narrowed(&own.unwrap_or_default(), &names)) };
     let profile = profile.map(|path| format!("{PROFILE}{}", path.display()));
-    let at = told.argv.len().min(1);
+    let at = first_argument(&program.argv);
     told.argv.splice(at..at, run.map(|run| format!("{RUN}{run}")).into_iter().chain(profile));
     told
 }

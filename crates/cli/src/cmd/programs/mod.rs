@@ -191,8 +191,8 @@ async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Invocation) -> Re
     let TestProgram { argv, alone, together, .. } = runner.programs.remove(at);
     for dir in argv.iter().map(Path::new) {
         let all = described::all(dir).map_err(|error| failed(&format!("{}: {error}", dir.display())))?;
-        let built = all.iter().filter_map(|program| program.argv.first().map(PathBuf::from));
-        let wholes = commands().filter_map(|whole| whole.argv.first()).map(|word| OsStr::from_bytes(word).into());
+        let built = all.iter().flat_map(|program| &program.argv).map(PathBuf::from);
+        let wholes = commands().flat_map(|whole| &whole.argv).map(|word| OsStr::from_bytes(word).into());
         selected.built.extend(built.chain(wholes).filter(|path| path.starts_with(dir)));
         runner.programs.extend(all.into_iter().map(|program| TestProgram { alone, together, ..program }));
     }
