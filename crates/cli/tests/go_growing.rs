@@ -98,6 +98,16 @@ fn remote_cancel_during_build_ends_go() {
 }
 
 #[test]
+fn run_cancelled_during_build_is_shown_again() {
+    let sandbox = project();
+    let muster = run(&sandbox);
+    sandbox.run("cancel r").exits(0);
+    muster.wait().exits(130);
+    sandbox.write("go-on", "");
+    start(&sandbox, "again", "run --framework go --run-id r --slots 2").wait().exits(130).says("1 selected");
+}
+
+#[test]
 fn run_killed_during_build_resumes() {
     let sandbox = project();
     let muster = run(&sandbox);

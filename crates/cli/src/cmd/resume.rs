@@ -1,6 +1,7 @@
 //! Finds the run that `--run-id` names, and checks that the command asks for the same run.
 
-use muster_proto::v1::{ListTasksRequest, OpenRun, RunOptions, RunSummary, TaskSpec, Verdict};
+use muster_frameworks::Framework;
+use muster_proto::v1::{CancelReason, ListTasksRequest, OpenRun, RunOptions, RunSummary, TaskSpec, Verdict};
 
 use super::pytest::SessionEnds;
 use super::{Context, selection};
@@ -17,6 +18,12 @@ pub(super) async fn find(context: &Context, run_id: Option<&str>) -> Result<Opti
 /// Returns true if a repeated command can only show the run.
 pub(super) fn is_over(run: &RunSummary) -> bool {
     run.verdict() != Verdict::Unspecified && !SessionEnds::lacks_join(run)
+}
+
+/// Returns true if the run may have been cancelled before all its tests were built.
+pub(super) fn may_lack_tasks(run: &RunSummary) -> bool {
+    let grows = run.options.as_ref().is_some_and(|options| options.framework == Framework::Go.name());
+    grows && is_over(run) && run.cancel_reason() != CancelReason::Unspecified
 }
 
 /// Refuses to continue a run whose tasks (`specs`) or options differ from the requested ones. Quarantined tasks keep
