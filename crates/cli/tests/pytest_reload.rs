@@ -151,8 +151,11 @@ def test_dies_once():
 
 def test_needs(): assert shop.has('a')
 ";
-    let Some(suite) = Suite::new(&[SHOP, ("conftest.py", conftest), ("test_a.py", tests)]) else { return };
-    suite.muster(&["--slots", "1"]).exits(0).says("3 selected = 2 passed + 1 flaky");
+    // With its failure in pytest's cache, the next process would list the tests in another way.
+    for option in ["-q", "--ff", "--lf"] {
+        let Some(suite) = Suite::new(&[SHOP, ("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+        suite.muster(&["--slots", "1", "--", option]).exits(0).says("3 selected = 2 passed + 1 flaky");
+    }
 }
 
 const COVERED: (&str, &str) = ("shop.py", "def first():\n    pass\ndef last():\n    pass\n");

@@ -46,6 +46,54 @@ fn failed_session_end_fails_the_run() {
     muster("attach low").exits(0);
 }
 
+#[test]
+fn session_that_a_plugin_fails_is_failed() {
+    let Some(python) = support::python::python() else { return };
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let _worker = nodes.worker(&sandbox, "w1", "--slots 1");
+    sandbox.write("project/conftest.py", "def pytest_runtest_teardown(item): item.session.shouldfail = 'time is up'\n");
+    sandbox.write("project/test_a.py", "def test_a(): pass\ndef test_b(): pass\n");
+    for line in [&format!("run --run-id r --python {}", python.display()), "attach r"] {
+        on_cluster(&sandbox, &nodes, line).exits(1).says("1 passed + 1 cancelled").says("time is up");
+    }
+}
+
+#[test]
+fn stop_after_the_last_test_is_not_green() {
+    for attribute in ["shouldfail", "shouldstop"] {
+        let tests =
+            format!("def test_a(): pass\ndef test_b(request): request.session.{attribute} = 'a leak was found'\n");
+        let Some(suite) = Suite::new(&[("test_a.py", &tests)]) else { return };
+        suite.muster(&["--slots", "2", "--group-by", "file"]).exits(1).says("2 passed").says("a leak was found");
+    }
+}
+
+#[test]
+fn plugin_can_stop_for_reports_of_all_slots() {
+    let conftest = "skips = []\ndef pytest_sessionstart(session): globals().update(session=session)\n\
+                    def pytest_runtest_logreport(report):\n    skips.extend([1] * report.skipped)\n    \
+                    session.shouldfail = len(skips) > 1 and 'too many skips'\n";
+    let test = |mode| format!("import pytest\ndef test_it(): open('meeting', '{mode}').close(); pytest.skip()\n");
+    let files = [("conftest.py", conftest), ("test_a.py", &test("w")), ("test_b.py", &test("r"))];
+    let Some(suite) = Suite::new(&files) else { return };
+    suite.sandbox.fifo("meeting");
+    suite.muster(&["--slots", "2"]).exits(1).says("2 skipped").says("too many skips");
+}
+
+#[test]
+fn hook_for_the_last_test_runs_once() {
+    let conftest =
+        "def pytest_runtest_teardown(nextitem):\n    if nextitem is None: open('ends', 'a').write('end\\n')\n";
+    // With the duration of a slow test in the history, the worker gets its tests later.
+    let tests = "import time\ndef test_a(): time.sleep(0.3)\ndef test_b(): time.sleep(0.3)\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+    for runs in 1..=2 {
+        suite.muster(&["--slots", "2"]).exits(0);
+        assert_eq!(suite.sandbox.lines("ends").len(), runs);
+    }
+}
+
 /// Each of the two tests waits for the other, so they run on different workers.
 const HALVES: &str = "\
 import os, code_under_test

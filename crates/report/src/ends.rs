@@ -27,7 +27,12 @@ pub struct BadEnd {
 pub fn matter_for(run: &RunSummary) -> bool {
     run.options.as_ref().is_some_and(|options| options.framework == "pytest")
         && run.verdict() != Verdict::Unspecified
-        && matches!(run.cancel_reason(), CancelReason::Unspecified | CancelReason::MaxFail)
+        && count_for(run)
+}
+
+/// Returns true if the end of a framework counts for this run. It means nothing if the run was stopped from outside.
+pub fn count_for(run: &RunSummary) -> bool {
+    matches!(run.cancel_reason(), CancelReason::Unspecified | CancelReason::MaxFail | CancelReason::Framework)
 }
 
 /// Returns true if the workers keep their reports for a join. Only those who may see the run's environment can tell.

@@ -1,6 +1,7 @@
 //! Shows an ended run, and names the runs that continue beside it.
 
 use muster_proto::v1::{ListTasksRequest, RunSummary, TaskState};
+use muster_report::ends::count_for;
 
 use crate::args::run::ReportArgs;
 use crate::cmd::fetch::Fetch;
@@ -53,7 +54,7 @@ pub(crate) async fn show_ended(
         }
         request.from_index = page.next_index;
     }
-    if SessionEnds::count_for(run) {
+    if count_for(run) {
         let mut troubles = ends.show(&mut reader, &mut reporting.reports, run).await;
         if context.place.cluster.is_none() {
             ends.explain(&mut troubles, &mut reporting.reports);
@@ -62,7 +63,7 @@ pub(crate) async fn show_ended(
             reporting.spoil(trouble.code, trouble.line);
         }
     }
-    if SessionEnds::count_for(run) || !reports.fetch.is_empty() {
+    if count_for(run) || !reports.fetch.is_empty() {
         for line in Box::pin(fetch.finish(context, run, &mut reporting.reports)).await {
             reporting.spoil(INCOMPLETE, line);
         }

@@ -8,6 +8,7 @@ use futures::StreamExt;
 use muster_client::{ClientError, RetryPolicy, watch_run};
 use muster_proto::v1::watch_event::Kind;
 use muster_proto::v1::{CancelReason, NoteKind, Progress, RunSummary, TaskRow, WatchEvent};
+use muster_report::ends::count_for;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::fetch::Fetch;
@@ -220,12 +221,12 @@ impl<'a> Follow<'a> {
             reports.tell(Event::Tick);
             let wait = async |reports: &mut _| loaded.finish(&self.session, &self.interrupts, reports).await.0;
             Vec::from_iter(self.reporting.fill_junit_during(self.context, run, wait).await)
-        } else if matters && SessionEnds::count_for(run) {
+        } else if matters && count_for(run) {
             self.ends.finish(&self.session, &self.interrupts, reports, &self.run_id).await
         } else {
             return;
         };
-        if is_local && SessionEnds::count_for(run) {
+        if is_local && count_for(run) {
             self.ends.explain(&mut troubles, &mut self.reporting.reports);
         }
         for trouble in troubles {
@@ -234,7 +235,7 @@ impl<'a> Follow<'a> {
     }
 
     async fn fetch_files(&mut self, run: &RunSummary) {
-        if !SessionEnds::count_for(run) {
+        if !count_for(run) {
             return;
         }
         let troubles = tokio::select! {

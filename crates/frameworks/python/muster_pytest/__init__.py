@@ -17,6 +17,8 @@ run: tests may have changed either.
     written.py      ... and the options that write files
     scopes.py       which fixtures a test shares with others
     order.py        tests that stay together because their order counts
+    coupled.py      ... or because they share a variable or a file
+    skipping.py     ... or one skips itself without another's value
     together.py     why all tests must run in one process
     gathering.py    ... hooks that gather something for the end
     records.py      ... fixtures that write something down at the end

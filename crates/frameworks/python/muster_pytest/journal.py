@@ -176,6 +176,9 @@ class Journal:
     def keep_good_exit(self) -> None:
         self.append({"exited_well": True})
 
+    def keep_stop(self, should_fail: object, should_stop: object) -> None:
+        self.append({"stop": (str(should_fail or ""), str(should_stop or ""))})
+
     def keep_left(self, names: list[str]) -> None:
         if names:
             self.append({"left": names})

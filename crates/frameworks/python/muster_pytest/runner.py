@@ -332,6 +332,9 @@ class Runner:
         if stop:
             # As in pytest's own loop, nothing more is run.
             result["stop"] = str(stop)
+            if result["outcome"] != "failed":
+                # A failure speaks for itself, and may be checked or retried.
+                self.journal.keep_stop(self.session.shouldfail, self.session.shouldstop)
             self.leave()
         text = self.renderer.render(self.reports, note, entry.get("color"))
         if not doubtful:

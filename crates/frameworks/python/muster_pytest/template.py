@@ -124,6 +124,10 @@ class Template:
             if self.held is not None:
                 self.held.deaf = False
         replay.end_workers()
+        for should_fail, should_stop in (record["stop"] for record in found if "stop" in record):
+            self.session.shouldfail = self.session.shouldfail or should_fail
+            self.session.shouldstop = self.session.shouldstop or should_stop
+        self.raise_if_ended()
 
     def end_whole(self, runner, failures_told):
         """The tests have run in this process: what pytest does next is its own end."""
@@ -132,7 +136,14 @@ class Template:
             self.held.deaf = False
         self.failures_told = failures_told
         self.exited_well = runner.journal.exited_well
-        runner.ended_by_pytest()
+        self.raise_if_ended()
+
+    def raise_if_ended(self) -> None:
+        """Raises what pytest's own loop raises where a plugin, or an option, has ended the session."""
+        if self.session.shouldfail:
+            raise self.session.Failed(self.session.shouldfail)
+        if self.session.shouldstop:
+            raise self.session.Interrupted(self.session.shouldstop)
 
     def exit_code(self, code):
         """Failures of tests are muster's to count: only what failed besides them shows in the code."""

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from muster_pytest.loops import Reports
     from muster_pytest.wire import Connection
 
+REMEMBERING = ("lfplugin", "nfplugin", "stepwiseplugin")
+
 
 class NoJournal:
     """Pytest and its plugins see every report as it is made: nothing is left to anybody."""
@@ -31,6 +33,9 @@ class NoJournal:
         pass
 
     def keep_workdir(self, summary: object) -> None:
+        pass
+
+    def keep_stop(self, should_fail: object, should_stop: object) -> None:
         pass
 
     def keep_good_exit(self) -> None:
@@ -63,20 +68,21 @@ class WholeSession(Runner):
         result, text = super().execute(entry, item)
         if "doubtful" in result:
             self.is_replaced = True
+            # They would store this failure, and with --ff or --lf the next process would list other tests.
+            for plugin in filter(None, map(self.config.pluginmanager.get_plugin, REMEMBERING)):
+                self.config.pluginmanager.unregister(plugin)
             self.leave()
         return result, text
+
+    def next_item(self, item: pytest.Item) -> object:
+        # The keeper may not know yet that this test is the last, but hooks ask whether `nextitem is None`.
+        is_last = len(self.checks.sequence.ran) == len(self.tests) and not self.given
+        return None if is_last else super().next_item(item)
 
     def serve(self) -> None:
         super().serve()
         # What pytest prints at its end is not a test's.
         self.output.restore()
-
-    def ended_by_pytest(self) -> None:
-        """Raises what pytest's own loop raises where a plugin, or an option, has ended the session."""
-        if self.session.shouldfail:
-            raise self.session.Failed(self.session.shouldfail)
-        if self.session.shouldstop:
-            raise self.session.Interrupted(self.session.shouldstop)
 
 
 class FinishedSession(WholeSession):

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use muster_client::{Backoff, ClientError, Connector, RetryPolicy};
 use muster_frameworks::Framework;
 use muster_proto::session_end::SessionEnd;
-use muster_proto::v1::{AttemptReport, CancelReason, Outcome, OutputRequest, RunSummary, RunnersEnded, TaskRow};
-use muster_report::ends::{can_be_joined, can_fail, request};
+use muster_proto::v1::{AttemptReport, Outcome, OutputRequest, RunSummary, RunnersEnded, TaskRow};
+use muster_report::ends::{can_be_joined, can_fail, count_for, request};
 use tokio::time::Instant;
 
 use super::super::outputs;
@@ -56,13 +56,7 @@ impl SessionEnds {
 
     /// Returns true if the submitting command of this ended run did not get to join the reports of the workers.
     pub(crate) fn lacks_join(run: &RunSummary) -> bool {
-        can_be_joined(run) && Self::count_for(run) && run.joined_end.is_none()
-    }
-
-    /// Returns true if the end of pytest counts for this run. It means nothing if the run was cancelled, except by
-    /// `--max-fail`.
-    pub(crate) fn count_for(run: &RunSummary) -> bool {
-        matches!(run.cancel_reason(), CancelReason::Unspecified | CancelReason::MaxFail)
+        can_be_joined(run) && count_for(run) && run.joined_end.is_none()
     }
 
     /// Records which worker ran a test.
