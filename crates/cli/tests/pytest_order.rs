@@ -6,7 +6,7 @@ use support::suite::Suite;
 use support::until;
 
 /// State that muster does not see before the tests run.
-const SHOP: (&str, &str) = ("shop.py", "GOODS = []\ndef shelf(): return GOODS\n");
+const SHOP: (&str, &str) = ("shop.py", "class Goods(list): ...\nGOODS = Goods()\ndef shelf(): return GOODS\n");
 
 /// The second half of the file fails without the first half. The first half runs again once for all these tests, not
 /// for each.
@@ -174,13 +174,13 @@ def test_buy(number):
 #[test]
 fn check_waits_for_earlier_tests() {
     let both = format!("{SLOW_OPENING}{BUYING}");
-    let Some(suite) = Suite::new(&[("shop.py", "GOODS = []"), ("test_a.py", &both)]) else { return };
+    let Some(suite) = Suite::new(&[SHOP, ("test_a.py", &both)]) else { return };
     suite.muster(&["--slots", "2"]).exits(0).says("17 selected = 17 passed");
 }
 
 #[test]
 fn test_may_need_an_earlier_file() {
-    let files = [("shop.py", "GOODS = []"), ("test_a.py", SLOW_OPENING), ("test_b.py", BUYING)];
+    let files = [SHOP, ("test_a.py", SLOW_OPENING), ("test_b.py", BUYING)];
     let Some(suite) = Suite::new(&files) else { return };
     suite.muster(&["--slots", "2"]).exits(0).says("17 selected = 17 passed").says("passed in pytest's: test_b.py");
 }

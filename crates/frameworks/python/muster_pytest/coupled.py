@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from muster_pytest import gathering, records, skipping, state
+from muster_pytest import gathering, records, state, stores
 
 STORE_GLOBAL, STORE_ATTR, STORE_SUBSCR = (dis.opmap[name] for name in ("STORE_GLOBAL", "STORE_ATTR", "STORE_SUBSCR"))
 FILLING = frozenset(("add", "append", "extend", "insert", "setdefault", "update"))
@@ -24,11 +24,13 @@ SETUPS = ("setUp", "setUpClass", "setup_method", "setup_class", "setup_function"
 SHORT_TEST_BYTES = 600
 # Calls that create or delete a file. Those that open one also need a mode.
 WRITING = frozenset(("write_text", "write_bytes", "unlink", "rmtree", "sqlite3"))
-OPENING = WRITING | {"open", "FileHandler", "basicConfig"}
+COPYING = frozenset(("copy", "copy2", "copyfile", "move", "rename"))
+OPENING = WRITING | COPYING | {"open", "FileHandler", "basicConfig"}
 MODES = frozenset(("w", "wb", "w+", "wt"))
 # Code that mentions one of these probably has a directory of its own.
 PRIVATE = re.compile(r"tmp|temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|patch", re.IGNORECASE)
 LISTING, DELETING = frozenset(("glob", "rglob", "iterdir", "listdir", "scandir")), frozenset(("remove", "unlink"))
+BACKUP = re.compile(r"[._-](bak|backup|orig|old|save|saved)$")
 FILE_NAME = re.compile(r"[\w./-]*\w\.[a-z]\w{0,6}")
 
 
@@ -58,8 +60,8 @@ class Fixture(NamedTuple):
     clears: bool
     # Files with fixed names.
     written: set[str]
-    # Its code, if it may skip a test.
-    skips: CodeType | None
+    # Its function, if it may skip a test.
+    skipping: list[FunctionType]
 
 
 class Coupled:
@@ -73,10 +75,10 @@ class Coupled:
         self.fixtures: dict[int, Fixture] = {}
         self.setups: dict[int, set[str]] = {}
         self.attributes: dict[int, dict[str, int]] = {}
-        # By the id of an empty container of a class: the classes whose tests name it, with their files.
+        # By the id of an empty container: the classes or modules whose tests name it, with their files.
         self.users: dict[int, dict[int, str]] = defaultdict(dict)
         self.filled: set[int] = set()
-        self.skipping = skipping.Skipping()
+        self.stores = stores.Stores()
         writers: dict[str, Counter[str]] = defaultdict(Counter)
         known: dict[int, set[str]] = {}
         for item, file in files.items():
@@ -93,7 +95,7 @@ class Coupled:
         for users in map(self.users.__getitem__, self.filled):
             if len(users) > 1:
                 (self.alone if len(set(users.values())) == 1 else self.joined).update(users.values())
-        for names in self.skipping.coupled():
+        for names in self.stores.coupled():
             (self.alone if len(names) == 1 else self.joined).update(names)
 
     def look_at(self, item: pytest.Function, info: Any, file: str) -> set[str]:
@@ -109,12 +111,13 @@ class Coupled:
             if self.uses_variable(function):
                 self.alone.add(file)
             self.note_attributes(item, function, file)
-            self.skipping.note(function.__code__, file)
+            self.note_globals(function, file)
+            self.stores.note(function, file)
             names = names | self.written_by(function)
         for name, definitions in info.name2fixturedefs.items():
             fixture = self.of_fixture(definitions[-1])
-            if fixture.skips is not None:
-                self.skipping.note(fixture.skips, file)
+            for skipping in fixture.skipping:
+                self.stores.note(skipping, file)
             if fixture.is_checked or fixture.clears or (fixture.is_empty and name in info.argnames):
                 (self.alone if definitions[-1].scope == "module" else self.joined).add(file)
             names = names | fixture.written
@@ -126,11 +129,26 @@ class Coupled:
             classes = (node.obj for node in item.listchain() if isinstance(node, pytest.Class) and isinstance(node.obj, type))
             spaces = (dict(vars(base)) for kind in classes for base in reversed(kind.__mro__))
             self.attributes[id(item.parent)] = {name: id(space[name]) for space in spaces for name in state.empty_names(space)}
-        empty, code = self.attributes[id(item.parent)], function.__code__
+        self.note_containers(self.attributes[id(item.parent)], function.__code__, id(item.parent), file)
+
+    def note_globals(self, function: FunctionType, file: str) -> None:
+        """Several files may import the same container, or its module."""
+        space = function.__globals__
+        if id(space) not in self.attributes:
+            spaces = [*(vars(value) for value in space.values() if state.is_own_module(value)), space]
+            self.attributes[id(space)] = {name: id(each[name]) for each in spaces for name in self.empty_in(each)}
+        self.note_containers(self.attributes[id(space)], function.__code__, id(space), file)
+
+    def note_containers(self, empty: dict[str, int], code: CodeType, user: int, file: str) -> None:
         for name in empty.keys() & code.co_names if empty else ():
-            self.users[empty[name]][id(item.parent)] = file
+            self.users[empty[name]][user] = file
             if not FILLING.isdisjoint(code.co_names) or STORE_SUBSCR in code.co_code[::2]:
                 self.filled.add(empty[name])
+
+    def empty_in(self, space: dict[str, object]) -> set[str]:
+        if id(space) not in self.empty:
+            self.empty[id(space)] = state.empty_names(space)
+        return self.empty[id(space)]
 
     def of_fixture(self, definition: pytest.FixtureDef[object]) -> Fixture:
         if id(definition) not in self.fixtures:
@@ -139,7 +157,7 @@ class Coupled:
             self.fixtures[id(definition)] = Fixture(
                 is_empty=function is not None and is_shared and records.gives_empty(function),
                 clears=function is not None and is_shared and empties_directory(function.__code__),
-                skips=function.__code__ if function is not None and not skipping.SKIPS.isdisjoint(function.__code__.co_names) else None,
+                skipping=[function] if function is not None and not stores.SKIPS.isdisjoint(function.__code__.co_names) else [],
                 is_checked=function is not None and definition.scope == "module" and bool(records.used_after(function)),
                 written=self.written_by(function) if function is not None else set(),
             )
@@ -147,10 +165,8 @@ class Coupled:
 
     def uses_variable(self, function: FunctionType) -> bool:
         space, code = function.__globals__, function.__code__
-        if id(space) not in self.empty:
-            self.empty[id(space)] = state.empty_names(space)
         operations = code.co_code[::2]
-        if STORE_GLOBAL in operations or not self.empty[id(space)].isdisjoint(code.co_names):
+        if STORE_GLOBAL in operations or not self.empty_in(space).isdisjoint(code.co_names):
             return True
         # Some suites use the module `pytest` as their store, as in `pytest.token = ...`.
         return STORE_ATTR in operations and "pytest" in code.co_names and sets_attribute_of_pytest(function)
@@ -163,6 +179,8 @@ class Coupled:
             values = (*code.co_consts, *(function.__globals__.get(name) for name in code.co_names))
             texts = {str(value) for value in values if type(value) in (str, PosixPath)}
             writes = not (WRITING.isdisjoint(code.co_names) and MODES.isdisjoint(texts))
+            # With two processes, the second backup would be of the first one's changes, and the user's file would be lost.
+            writes = writes or (not COPYING.isdisjoint(code.co_names) and any(map(BACKUP.search, texts)))
             is_private = any(map(PRIVATE.search, (*code.co_names, *code.co_varnames)))
             self.written[function] = set(filter(FILE_NAME.fullmatch, texts)) if writes and not is_private else set()
         return self.written[function]

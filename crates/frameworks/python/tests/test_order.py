@@ -115,6 +115,12 @@ def test_files_of_a_collector_of_the_suite_are_groups(suite, keeper):
         (True, "class S: id = None\ndef test_0(): S.id = 1\n@pytest.fixture\ndef id(): S.id or pytest.skip()\ndef test_1(id): ..."),
         (True, "import shutil\n@pytest.fixture(scope='module')\ndef out(): shutil.rmtree('out', True)\ndef test_0(out): ..."),
         (True, "import logging\n@pytest.mark.parametrize('n', 'ab')\ndef test_0(n): logging.FileHandler('run.log', mode='w')"),
+        (True, "import os\ndef test_0(): train('a.bin')\ndef test_1(): os.path.exists('a.bin') or pytest.skip()"),
+        (True, "@pytest.fixture\ndef c(): ...\ndef test_0(c): c['id'] = 1\ndef test_1(c): c['id'] or pytest.skip()"),
+        (True, "import shutil\n@pytest.mark.parametrize('n', 'ab')\ndef test_0(n): shutil.copy('a.ini', 'a.ini.bak')"),
+        (False, "import shutil\n@pytest.mark.parametrize('n', 'ab')\ndef test_0(n): shutil.copy('a.ini', n)"),
+        (False, "@pytest.fixture\ndef c(): ...\ndef test_0(c): c.size = c.json\ndef test_1(c): c.json or pytest.skip()"),
+        (False, "class S: debug = False\ndef test_0(): S.debug = True\ndef test_1(): S.debug"),
         (False, "import os\ndef test_0(): os.environ['ID'] = '1'\ndef test_1(): os.getenv('CI') or pytest.skip(); os.getenv('ID')"),
         (False, "import shutil\n@pytest.fixture(scope='module')\ndef out():\n    yield\n    shutil.rmtree(new)\ndef test_0(out): ..."),
         (False, "class Base:\n    options = {}\n    def test_0(self): self.options\nclass TestA(Base): ...\nclass TestB(Base): ..."),
@@ -131,10 +137,17 @@ def test_tests_that_share_a_variable_or_a_file_are_one_group(suite, keeper, coup
     assert set(marks(keeper).values()) == {"test_a.py" if coupled else ""}
 
 
-def test_a_skip_joins_the_file_that_decides_it(suite, keeper):
-    reads = "import pytest, state\ndef test_0(): state.DATA['id'] or pytest.skip()\n"
-    writes = "import state\ndef test_0(): state.DATA['id'] = 1\n"
-    suite(state="DATA = {'id': None}\n", test_a=writes, test_b="def test_0(): pass\n", test_c=reads)
+@pytest.mark.parametrize(
+    ("writes", "reads"),
+    [
+        ("state.DATA['id'] = 2", "state.DATA['id'] == 2 or pytest.skip()"),
+        ("state.token = 1", "assert state.token"),
+        ("state.IDS.append(1)", "assert IDS"),
+    ],
+)
+def test_files_that_share_a_value_are_one_group(suite, keeper, writes, reads):
+    test = "import pytest, state\nfrom state import IDS\ndef test_0(): {}\n".format
+    suite(state="DATA = {'id': 1}\nIDS = []\ntoken = None\n", test_a=test(writes), test_b=test("pass"), test_c=test(reads))
     keeper.load()
     assert list(marks(keeper).values()) == ["order", "", "order"]
 
