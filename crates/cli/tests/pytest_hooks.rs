@@ -128,3 +128,25 @@ fn pytest_exit_may_ask_for_success() {
         suite.muster(&["--slots", slots]).exits(0).says("pytest.exit: no GPU");
     }
 }
+
+#[test]
+fn hook_records_each_test_once() {
+    let conftest =
+        "def pytest_runtest_logreport(report):\n    report.when == 'call' and open('log', 'a').write('test\\n')\n";
+    let tests = "def test_a(): pass\ndef test_b(): pass\ndef test_c(): assert False\n";
+    for how in ["--group-by=auto", "--no-fork"] {
+        let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+        suite.muster(&["--slots", "2", how]).exits(1);
+        assert_eq!(suite.sandbox.lines("log").len(), 3, "{how}");
+    }
+}
+
+#[test]
+fn hook_that_needs_a_fixture_stays_with_it() {
+    let conftest = "import pytest\nbrowser = None\n@pytest.fixture\ndef page():\n    global browser\n    browser = 'shot'\n\
+                    def pytest_runtest_logreport(report):\n    report.failed and browser and open(browser, 'w').close()\n";
+    let tests = "def test_a(page): assert False\ndef test_b(): pass\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(1);
+    assert!(suite.sandbox.path("shot").is_file());
+}

@@ -18,7 +18,7 @@ run: tests may have changed either.
     scopes.py       which fixtures a test shares with others
     order.py        tests that stay together because their order counts
     coupled.py      ... or because they share a variable or a file
-    skipping.py     ... or one skips itself without another's value
+    stores.py       ... or one reads what another has stored
     together.py     why all tests must run in one process
     gathering.py    ... hooks that gather something for the end
     records.py      ... fixtures that write something down at the end
@@ -56,6 +56,7 @@ run: tests may have changed either.
     journal.py      what runners leave to the template
     beside.py       ... of what plugins keep beside a report
     replay.py       the template gives pytest what runners left
+    recorders.py    ... and only the template calls hooks that write reports down
     bundle.py       ... and on a cluster, a process of the submitting command gives it what all workers left
     capture.py      captured output in files that outlive the process
     terminal.py     pytest's terminal reporter, kept quiet

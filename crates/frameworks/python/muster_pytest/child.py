@@ -7,7 +7,7 @@ import signal
 import sys
 import weakref
 
-from muster_pytest import anew, capture, environment, measure, opened, processes, terminal, wire
+from muster_pytest import anew, capture, environment, measure, opened, processes, recorders, terminal, wire
 
 _getsignal = signal.getsignal
 
@@ -122,6 +122,7 @@ def settle(session, context):
     capture.write_through()
     terminal.silence(config, context.stdio)
     give_directory(config, context)
+    recorders.leave_to_template(config)
     return show_stacks(config)
 
 

@@ -137,11 +137,15 @@ class Functions:
                 waiting += [other for other in names_in(self.functions[name]) if other in self.functions]
         return found
 
+    def during_tests(self) -> set[str]:
+        """The functions that only runners may call."""
+        known = self.reached(name for name in self.functions if name in (*ENDS, AT_EXIT, *REPLAYED) or name.startswith(BEFORE))
+        return self.reached(self.functions.keys() - known)
+
     def gathered(self, session: pytest.Session) -> str:
         """The name of what tests fill and an end uses."""
         at_end = self.reached((*ENDS, AT_EXIT))
-        known = self.reached(name for name in self.functions if name in REPLAYED or name.startswith(BEFORE))
-        during = self.reached(self.functions.keys() - at_end - known)
+        during = self.during_tests()
         changed = {name for function in during for name in changed_in(self.functions[function])}
         stored = {name for function in during for name in stored_in(self.functions[function])}
         noted = {name for function in self.reached(REPLAYED) for name in names_in(self.functions[function])}

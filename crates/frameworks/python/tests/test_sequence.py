@@ -99,7 +99,7 @@ def test_a_collision_after_catching_up_is_doubtful(suite, keeper):
 def test_repeated_failures_get_no_traceback(suite, keeper):
     folder = suite(
         conftest="""
-        def pytest_runtest_logreport(report):
+        def pytest_exception_interact(report):
             with open("shown", "a") as shown:
                 shown.write(f"{report.head_line} " if "in the source" in report.longreprtext else "")
         """,
