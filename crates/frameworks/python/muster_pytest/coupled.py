@@ -30,6 +30,10 @@ MODES = frozenset(("w", "wb", "w+", "wt"))
 # Code that mentions one of these probably has a directory of its own.
 PRIVATE = re.compile(r"tmp|temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|patch", re.IGNORECASE)
 LISTING, DELETING = frozenset(("glob", "rglob", "iterdir", "listdir", "scandir")), frozenset(("remove", "unlink"))
+# Fixtures and parameters of pytest-steps and pytest-harvest, by which a test builds on the earlier ones of its file.
+OF_FILE = frozenset(("________step_name_", "test_step", "steps_data", "module_results_dct", "module_results_df"))
+# pytest-xprocess has one server of each name for all processes.
+OF_MACHINE = frozenset(("xprocess",))
 BACKUP = re.compile(r"[._-](bak|backup|orig|old|save|saved)$")
 FILE_NAME = re.compile(r"[\w./-]*\w\.[a-z]\w{0,6}")
 
@@ -114,6 +118,10 @@ class Coupled:
             self.note_globals(function, file)
             self.stores.note(function, file)
             names = names | self.written_by(function)
+        if not OF_FILE.isdisjoint(info.names_closure):
+            self.alone.add(file)
+        if not OF_MACHINE.isdisjoint(info.names_closure):
+            self.joined.add(file)
         for name, definitions in info.name2fixturedefs.items():
             fixture = self.of_fixture(definitions[-1])
             for skipping in fixture.skipping:

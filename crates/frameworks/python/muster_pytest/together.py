@@ -28,6 +28,7 @@ SHARING = (
 # By these the suite's own files begin and end something for the whole session.
 BEGINS = ("pytest_configure", "pytest_sessionstart")
 ENDS = ("pytest_sessionfinish", "pytest_unconfigure")
+HARVESTS = frozenset(("session_results_dct", "session_results_df"))
 WITH_NEXT_TEST = ("pytest_runtest_protocol", "pytest_runtest_teardown")
 # What inline-snapshot does beside reporting.
 INLINE_CHANGES = ("create", "fix", "trim", "update", "review")
@@ -87,6 +88,8 @@ def of_plugins(session: pytest.Session) -> str:
     manager = session.config.pluginmanager
     if manager.hasplugin("TestmonCollect"):
         return "pytest-testmon notes which test used what of the code in one process"
+    if manager.hasplugin("harvest") and any(HARVESTS.intersection(getattr(item, "fixturenames", ())) for item in session.items):
+        return "pytest-harvest gives a test the results of all earlier ones"
     if manager.hasplugin("pytest-benchmark") or manager.hasplugin("benchmark"):
         option = session.config.option
         off = getattr(option, "benchmark_disable", False) or getattr(option, "benchmark_skip", False)

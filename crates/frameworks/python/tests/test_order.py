@@ -108,6 +108,7 @@ def test_files_of_a_collector_of_the_suite_are_groups(suite, keeper):
         (True, "@pytest.fixture(scope='module')\ndef seen():\n    found = []\n    yield found\n    assert found\ndef test_0(seen): ..."),
         (True, "@pytest.fixture(scope='module')\ndef ids(): return {}\ndef test_0(ids): ..."),
         (True, "def test_0(): pytest.token = 1"),
+        (True, "@pytest.mark.parametrize('test_step', 'ab')\ndef test_0(test_step): ..."),
         (True, "class TestA:\n    def setup_method(self): open('a.txt', 'w')\n    def test_0(self): ...\n    def test_1(self): ..."),
         (True, "class Base:\n    seen = []\n    def test_0(self): self.seen.append(1)\nclass TestA(Base): ...\nclass TestB(Base): ..."),
         (True, "class TestA:\n    s = {}\n    def test_0(self): self.s\n    class TestB:\n        def test_1(self): TestA.s[1] = 2"),
@@ -148,6 +149,13 @@ def test_tests_that_share_a_variable_or_a_file_are_one_group(suite, keeper, coup
 def test_files_that_share_a_value_are_one_group(suite, keeper, writes, reads):
     test = "import pytest, state\nfrom state import IDS\ndef test_0(): {}\n".format
     suite(state="DATA = {'id': 1}\nIDS = []\ntoken = None\n", test_a=test(writes), test_b=test("pass"), test_c=test(reads))
+    keeper.load()
+    assert list(marks(keeper).values()) == ["order", "", "order"]
+
+
+def test_users_of_xprocess_are_one_group(suite, keeper):
+    uses = "def test_0(xprocess): pass\n"
+    suite(conftest="import pytest\n@pytest.fixture\ndef xprocess(): pass\n", test_a=uses, test_b="def test_0(): pass\n", test_c=uses)
     keeper.load()
     assert list(marks(keeper).values()) == ["order", "", "order"]
 

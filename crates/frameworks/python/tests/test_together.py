@@ -63,6 +63,11 @@ def test_a_hook_that_waits_for_the_last_test(reason, condition, waits):
     assert ("after the last test" in reason(conftest=conftest, test_a=TEST)) == waits
 
 
+def test_a_test_that_harvests_the_whole_session(reason):
+    conftest = "def pytest_configure(config): config.pluginmanager.register(object(), 'harvest')\n"
+    assert "pytest-harvest" in reason(conftest=conftest, test_a="def test_0(session_results_df): pass\n")
+
+
 def test_an_option_that_writes_expected_results(reason):
     assert reason(conftest=OPTION, test_a=TEST) == ""
     assert reason("--update-menus", conftest=OPTION, test_a=TEST) == "--update-menus rewrites files that tests share"
