@@ -44,6 +44,7 @@ impl Checker for LedgerCloses {
             | Fact::Granted { task, .. }
             | Fact::AttemptEnded { task, .. }
             | Fact::Suspected { task }
+            | Fact::RetriedUnconfirmed { task }
             | Fact::Reclassed { task, .. }
             | Fact::Recorded { task, .. } => task,
             _ => {
@@ -68,6 +69,7 @@ impl Checker for LedgerCloses {
             Fact::Granted { .. } => self.moved(task, was, leased),
             Fact::AttemptEnded { .. } => self.moved(task, leased, is),
             Fact::Suspected { .. } | Fact::Reclassed { .. } => self.moved(task, was, is),
+            Fact::RetriedUnconfirmed { .. } => self.moved(task, suspect, pending),
             Fact::Recorded { result: TaskResult::Unspecified, .. } => Ok(()),
             Fact::Recorded { result, .. } => {
                 self.moved(task, was, pending)?;
