@@ -150,3 +150,19 @@ fn hook_that_needs_a_fixture_stays_with_it() {
     suite.muster(&["--slots", "2"]).exits(1);
     assert!(suite.sandbox.path("shot").is_file());
 }
+
+#[test]
+fn hook_sees_the_state_of_its_test() {
+    let tests =
+        "import os, driver\ndef test_a(): assert os.path.exists('begun'); driver.page = 'shot'\ndef test_b(): pass\n";
+    for (above, within) in [("import driver", "pass"), ("", "import driver")] {
+        let conftest = format!(
+            "{above}\ndef pytest_runtest_logstart(): open('begun', 'w').close()\n\
+             def pytest_runtest_logreport():\n    {within}\n    driver.page and open(driver.page, 'w').close()\n"
+        );
+        let files = [("driver.py", "page = None"), ("conftest.py", &conftest), ("test_a.py", tests)];
+        let Some(suite) = Suite::new(&files) else { return };
+        suite.muster(&["--slots", "2"]).exits(0);
+        assert!(suite.sandbox.path("shot").is_file(), "{conftest}");
+    }
+}

@@ -5,22 +5,44 @@ The template gets all reports once. If the runners called such a hook too, every
 
 from __future__ import annotations
 
+import dis
+import io
+from pathlib import PosixPath
+from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import TYPE_CHECKING
 
-from muster_pytest import gathering, records, state
+from muster_pytest import gathering, records
 
 if TYPE_CHECKING:
     import pytest
     from pluggy import HookImpl
 
-HOOKS = ("pytest_runtest_logreport", "pytest_runtest_logstart", "pytest_runtest_logfinish", "pytest_warning_recorded")
+# Not the hooks for the start and end of a test: what they do is often needed at that moment.
+HOOKS = ("pytest_runtest_logreport", "pytest_warning_recorded")
 RECORDING = (records.WRITING | {"post", "put", "send", "sendall", "urlopen", "execute"}) - {"print", "dumps"}
 # With these a hook changes a result or the rest of the run, which it can do only in a runner.
 STEERING = frozenset(("outcome", "longrepr", "wasxfail", "shouldstop", "shouldfail"))
+# Packages that keep nothing of a test.
+STATELESS = frozenset(("csv", "datetime", "httpx", "json", "os", "pathlib", "re", "requests", "sqlite3", "time", "urllib"))
+
+
+def is_stateless(name: str) -> bool:
+    # pytest adds its own modules to code whose assertions it rewrites.
+    return name.partition(".")[0] in STATELESS or name in ("builtins", "_pytest.assertion.rewrite")
+
+
+def is_same_in_template(value: object) -> bool:
+    """False for anything that a test may have filled, such as a browser for screenshots."""
+    kind = type(value)
+    if kind is ModuleType:
+        return is_stateless(vars(value)["__name__"])
+    if kind in (type, FunctionType, BuiltinFunctionType):
+        return is_stateless(str(value.__module__))
+    return kind in (str, int, float, bool, PosixPath, io.TextIOWrapper)
 
 
 def only_records(hook: HookImpl, name: str) -> bool:
-    """False also if it shares a variable with fixtures or with hooks that run during tests, such as a browser for screenshots."""
+    """False if in doubt: a test that is recorded twice is better than a record that is lost."""
     function = gathering.unwrap(hook.function)
     if function is None or not gathering.is_own(function) or hook.hookwrapper or getattr(hook, "wrapper", False):
         return False
@@ -29,9 +51,12 @@ def only_records(hook: HookImpl, name: str) -> bool:
     others = [functions.functions[each] for each in functions.during_tests()]
     used, used_by_others = ({word for code in codes for word in gathering.names_in(code)} for codes in (own, others))
     stored, stored_by_others = ({word for code in codes for word in gathering.stored_in(code)} for codes in (own, others))
-    containers = {word for word in used & used_by_others if issubclass(type(functions.space.get(word)), state.CONTAINERS)}
-    is_entangled = containers or used & stored_by_others or stored & (used_by_others | STEERING) or "exit" in used
-    return bool(used & RECORDING) and not is_entangled
+    if not used & RECORDING or used & stored_by_others or stored & (used_by_others | STEERING) or "exit" in used:
+        return False
+    values = {**functions.space, **vars(type(hook.plugin)), **getattr(hook.plugin, "__dict__", {})}
+    imported = (step.argval for code in own for step in dis.get_instructions(code) if step.opname == "IMPORT_NAME")
+    named = (used & values.keys()) - functions.functions.keys()
+    return all(map(is_stateless, imported)) and all(is_same_in_template(values[word]) for word in named)
 
 
 def leave_to_template(config: pytest.Config) -> None:
