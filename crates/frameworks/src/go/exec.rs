@@ -8,16 +8,33 @@ use std::env;
 /// # Errors
 /// Returns a message if a quote is not closed.
 pub(super) fn wrapper(given: Option<&str>) -> Result<Vec<String>, String> {
-    let flags = shlex::split(&env::var("GOFLAGS").unwrap_or_default()).unwrap_or_default();
-    let in_flags = flags.iter().rev().find_map(|flag| flag.trim_start_matches('-').strip_prefix("exec="));
-    match given.or(in_flags).filter(|command| !command.is_empty()) {
+    let in_flags = exec_in(&env::var("GOFLAGS").unwrap_or_default());
+    match given.or(in_flags.as_deref()).filter(|command| !command.is_empty()) {
         Some(command) => shlex::split(command).ok_or_else(|| format!("-exec {command}: a quote is not closed")),
         None => Ok(Vec::from_iter(of_platform())),
     }
+}
+
+/// Returns the last value of `-exec` in the text of `GOFLAGS`.
+fn exec_in(flags: &str) -> Option<String> {
+    // For Go, a quote within a flag is a plain character.
+    let flags = shlex::split(flags).unwrap_or_else(|| flags.split_whitespace().map(str::to_owned).collect());
+    flags.iter().rev().find_map(|flag| flag.trim_start_matches('-').strip_prefix("exec=").map(str::to_owned))
 }
 
 /// Returns the program that Go looks for if it builds for another platform, such as `go_js_wasm_exec`.
 fn of_platform() -> Option<String> {
     let name = format!("go_{}_{}_exec", env::var("GOOS").as_deref().unwrap_or("linux"), env::var("GOARCH").ok()?);
     env::split_paths(&env::var_os("PATH")?).any(|dir| dir.join(&name).is_file()).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exec_is_found_beside_quotes() {
+        assert_eq!(exec_in("-exec=a '-exec=sudo -E'").as_deref(), Some("sudo -E"));
+        assert_eq!(exec_in("-run=it's -exec=sudo").as_deref(), Some("sudo"));
+    }
 }
