@@ -71,7 +71,9 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
             let specs = resume::specs_of(&mut reader, &run).await?;
             if matches!(source, Source::Programs(_)) {
                 selection::in_order_of(&mut tasks, &specs);
-                tasks.truncate(if resume::may_lack_tasks(&run) { specs.len() } else { usize::MAX });
+                if resume::may_lack_tasks(&run) {
+                    tasks.truncate(specs.len());
+                }
             }
             resume::refuse_another(&run, &draft.open, &mut tasks, &specs)?;
             if resume::is_over(&run) {
