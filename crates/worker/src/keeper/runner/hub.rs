@@ -71,14 +71,21 @@ impl Hub {
 
     /// Accepts new connections and returns all messages received, in order for each connection.
     pub(super) fn receive(&mut self) -> io::Result<Vec<Incoming>> {
-        // Even a failing accept creates a socket, which costs several times as much as asking.
-        if poll(&mut [PollFd::new(&self.listener, PollFlags::IN)], Some(&Timespec::default())) != Ok(0) {
+        // This runs for every test, and one poll costs less than a failing call for each socket.
+        let mut fds: Vec<_> = self.fds().map(|(fd, _)| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
+        let is_known = poll(&mut fds, Some(&Timespec::default())).is_ok();
+        let mut quiet: Vec<bool> = fds.iter().map(|fd| is_known && fd.revents().is_empty()).collect();
+        if !quiet[0] {
+            // A process that connects again may have written to its old connection since the poll.
+            quiet.clear();
             self.accept()?;
         }
         let mut heard = Vec::new();
-        for connection in &mut self.connections {
+        for (connection, at) in self.connections.iter_mut().zip(1..) {
             connection.flush();
-            connection.receive(&self.key, &mut heard);
+            if quiet.get(at) != Some(&true) {
+                connection.receive(&self.key, &mut heard);
+            }
         }
         self.forget_closed(&mut heard);
         Ok(heard)
