@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _io
 import gc
 import sys
 from types import GeneratorType
@@ -25,9 +26,16 @@ def skip_freeing() -> None:
 
 def has_finalizers(heap: Heap) -> bool:
     try:
-        kinds = {kind for kind in set(heap.types) if hasattr(kind, "__del__") and kind.__module__ not in FILE_MODULES}
+        kinds = {kind for kind in set(heap.types) if hasattr(kind, "__del__") and not only_closes(kind)}
     except Exception:  # noqa: BLE001 - a metaclass of the suite: nothing is known of its objects.
         return True
     if kinds == {GeneratorType}:
-        return any(generator.gi_frame for generator in heap.instances(GeneratorType))
+        # A generator expression has no `finally`.
+        return any(each.gi_frame and each.gi_code.co_name != "<genexpr>" for each in heap.instances(GeneratorType))
     return bool(kinds)
+
+
+def only_closes(kind: type) -> bool:
+    """Also true for a stream that adds nothing to closing, such as the body of a request in Django."""
+    names = ("__del__", "close", "flush")
+    return kind.__module__ in FILE_MODULES or all(getattr(kind, name, None) is getattr(_io._IOBase, name) for name in names)

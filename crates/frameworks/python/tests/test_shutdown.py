@@ -5,6 +5,8 @@ import pytest
 KEPT = {
     "finalizer": "Kept()",
     "generator": "generator(); next(loop.kept)",
+    "expression": "(each for each in generator()); next(loop.kept)",
+    "stream": "type('Stream', (io.IOBase,), dict(close=Kept.__del__))()",
 }
 
 
@@ -12,7 +14,7 @@ KEPT = {
 def test_objects_of_the_suite_are_finalized(suite, keeper, kind):
     folder = suite(
         test_a=f"""
-        import gc, os
+        import gc, io, os
         def done(open=os.open, write=os.write, flags=os.O_WRONLY | os.O_CREAT):
             write(open("done", flags), b"x")
         class Kept:
@@ -35,7 +37,7 @@ def test_objects_of_the_suite_are_finalized(suite, keeper, kind):
 
 def test_a_suite_without_finalizers_is_not_freed(suite, keeper):
     folder = suite(
-        test_a="def test_0(): pass",
+        test_a="import io\nclass Body(io.IOBase): pass\nkept = Body(), (each for each in 'ab')\ndef test_0(): pass",
         sitecustomize="import atexit, gc, pathlib\natexit.register(lambda: pathlib.Path('frozen').write_text(str(gc.get_freeze_count())))",
     )
     keeper.run_all(env={"MUSTER_SLOTS": "1", "MUSTER_ONLY_WORKER": "1", "PYTHONPATH": str(folder)})
