@@ -8,7 +8,7 @@ from time import monotonic as _monotonic
 import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
-from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, terminal, together, wire, written
+from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
 from muster_pytest.ahead import Helpers
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.replay import journals
@@ -222,6 +222,8 @@ class Plugin:
             vars(session.config.option).update(dict.fromkeys(together.rewriting_flags(session.config), False))
         if role == "collect" or (role == "template" and self.context.collect and not self.listing.tests):
             return True
+        if not self.context.one_slot:
+            shortcuts.install(session)
         try:
             self.runner = self.become_template(session, why, looped) if role == "template" else self.become_runner(session)
         except wire.Gone:
