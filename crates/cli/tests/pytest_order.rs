@@ -156,7 +156,7 @@ import os, time, pytest, shop
 
 def test_open():
     while not os.path.islink('runner') or os.path.exists('runner'): time.sleep(0.01)
-    shop.GOODS.append('bread')
+    shop.shelf().append('bread')
 
 @pytest.mark.parametrize('number', range(8))
 def test_look(number): pass
@@ -209,7 +209,7 @@ def opened(request):
 
 const DELIVERY: &str = "\
 import shop
-def test_deliver(): shop.GOODS.append('milk')
+def test_deliver(): shop.shelf().append('milk')
 def test_buy(): assert shop.GOODS == ['bread', 'milk']
 def test_broken(): assert shop.GOODS == []
 ";

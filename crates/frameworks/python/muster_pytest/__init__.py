@@ -19,6 +19,9 @@ run: tests may have changed either.
     order.py        tests that stay together because their order counts
     coupled.py      ... or because they share a variable or a file
     stores.py       ... or one reads what another has stored
+    leaks.py        ... or uses what an earlier one has left changed
+    changes.py      ... by the variables that its code changes
+    callees.py      ... and the code of its helpers
     together.py     why all tests must run in one process
     gathering.py    ... hooks that gather something for the end
     records.py      ... fixtures that write something down at the end
@@ -30,6 +33,7 @@ run: tests may have changed either.
     heap.py         finds its objects, such as files with buffered data
     owners.py       plugins that have started a process or made a file
     garbage.py      saves garbage collections
+    shortcuts.py    saves lookups that pytest repeats for every test
     rewritten.py    keeps modules as pytest has rewritten them
     ahead.py        ... and has other processors rewrite them
     handover.py     what runners that load the suite themselves are told

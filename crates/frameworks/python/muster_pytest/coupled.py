@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from muster_pytest import gathering, records, state, stores
+from muster_pytest import gathering, leaks, limits, records, state, stores
 
 STORE_GLOBAL, STORE_ATTR, STORE_SUBSCR = (dis.opmap[name] for name in ("STORE_GLOBAL", "STORE_ATTR", "STORE_SUBSCR"))
 FILLING = frozenset(("add", "append", "extend", "insert", "setdefault", "update"))
@@ -83,6 +83,7 @@ class Coupled:
         self.users: dict[int, dict[int, str]] = defaultdict(dict)
         self.filled: set[int] = set()
         self.stores = stores.Stores()
+        self.tests: list[leaks.Test] = []
         writers: dict[str, Counter[str]] = defaultdict(Counter)
         known: dict[int, set[str]] = {}
         for item, file in files.items():
@@ -99,7 +100,11 @@ class Coupled:
         for users in map(self.users.__getitem__, self.filled):
             if len(users) > 1:
                 (self.alone if len(set(users.values())) == 1 else self.joined).update(users.values())
-        for names in self.stores.coupled():
+        sizes = Counter(files.values())
+        # Large files are not even read: that would delay the first test.
+        leaking = leaks.Leaks([test for test in self.tests if sizes[test.file] <= limits.LEAK_TESTS_MAX]).coupled()
+        small = (names for names in leaking if sum(map(sizes.__getitem__, names)) <= limits.LEAK_TESTS_MAX)
+        for names in (*self.stores.coupled(), *small):
             (self.alone if len(names) == 1 else self.joined).update(names)
 
     def look_at(self, item: pytest.Function, info: Any, file: str) -> set[str]:
@@ -117,6 +122,7 @@ class Coupled:
             self.note_attributes(item, function, file)
             self.note_globals(function, file)
             self.stores.note(function, file)
+            self.tests.append(leaks.Test(item, function, file))
             names = names | self.written_by(function)
         if not OF_FILE.isdisjoint(info.names_closure):
             self.alone.add(file)

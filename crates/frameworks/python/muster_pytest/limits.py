@@ -77,6 +77,11 @@ HELPERS_MAX = 16
 HELPER_ENTRIES_MAX = 20_000
 # The connection lives at or above this descriptor, where the limit of the process allows it.
 DESCRIPTOR_MIN = 500
+# Helper functions of one test whose code is read.
+CALLEES_MAX = 50
+# Most files and tests that share a process because of one changed variable. More would make a large suite serial.
+LEAK_FILES_MAX = 5
+LEAK_TESTS_MAX = 200
 # Most tests that are given at once.
 AHEAD_MAX = 1_000
 

@@ -10,6 +10,8 @@ from typing import cast
 from muster_pytest import environment
 
 CONTAINERS = (list, dict, set, deque)
+# Their attributes can be read without running code of the suite.
+SPACES = (ModuleType, type)
 
 
 def is_own_module(module: object) -> bool:
