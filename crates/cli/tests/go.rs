@@ -1,6 +1,8 @@
 //! Runs the projects below `fixtures/go` with muster. Each test must end as the fixture's model says, and passed tests
 //! must run only once.
 
+#[path = "go/json.rs"]
+mod json;
 mod support;
 
 use std::collections::BTreeMap;
@@ -218,7 +220,7 @@ fn go_flags_apply_to_reruns() {
     assert_eq!(names(), ["sub/deep TestFails"]);
     module.muster(&["run", ".", "--", "-short", "-run=Subtests$/good"]).exits(0);
     assert_eq!(names(), ["outcomes TestSubtests"], "of it only the part that passes");
-    module.muster(&["run", "--", "-json"]).exits(2).says("--junit");
+    module.muster(&["run", "--", "-list", "."]).exits(2).says("use -run");
     module.muster(&["run", "--", "-run", "Nobody"]).exits(4);
 }
 
@@ -463,6 +465,15 @@ fn program_is_in_a_go_build_directory() {
                 { return } }; t.Fatal(os.Args[0]) }";
     let Some(done) = run_code(code, "", "-benchmem -benchtime 1x") else { return };
     done.exits(0).says("2 selected = 2 passed");
+}
+
+#[test]
+fn benchmarks_run_and_can_fail() {
+    let code = "func BenchmarkA(b *testing.B) {}\nfunc BenchmarkB(b *testing.B) { b.Fatal(\"the reason\") }";
+    let Some(done) = run_code(code, "", "-run ^$ -bench A -benchtime 1x") else { return };
+    done.exits(0).says("ns/op").says("1 slot");
+    let Some(done) = run_code(code, "", "-bench . -benchtime 1x") else { return };
+    done.exits(1).says("the reason");
 }
 
 #[test]

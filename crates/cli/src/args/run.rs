@@ -176,6 +176,9 @@ pub(crate) struct ReportArgs {
     /// Hide the progress line
     #[arg(long)]
     pub(crate) no_progress: bool,
+    /// True if Go's `-json` takes standard output.
+    #[arg(skip)]
+    pub(crate) go_json: bool,
 }
 
 /// `--isolate`.

@@ -19,6 +19,7 @@ mod fetch;
 mod follow;
 mod framework;
 mod gc;
+mod go_json;
 mod launch;
 mod logs;
 mod man;

@@ -40,11 +40,15 @@ impl Shown {
 }
 
 /// Returns the code coverage of a program's tests, which the last of these tests reports.
-pub(super) fn coverage(row: &TaskRow) -> Option<String> {
+pub(super) fn covered(row: &TaskRow) -> Option<&str> {
     let detail = row.attempts.last()?.report.as_ref()?.detail.as_ref()?;
-    let told = detail.properties.iter().find(|property| property.key == COVERAGE)?;
+    Some(&detail.properties.iter().find(|property| property.key == COVERAGE)?.value)
+}
+
+/// Returns the same as a line for people.
+pub(super) fn coverage(row: &TaskRow) -> Option<String> {
     let program = row.name.split(' ').next().unwrap_or_default();
-    Some(format!("coverage: {} · {program}", told.value))
+    Some(format!("coverage: {} · {program}", covered(row)?))
 }
 
 /// Returns the output size, in bytes, of a test that did not fail.

@@ -7,8 +7,8 @@ use muster_frameworks::Framework;
 use muster_frameworks::pytest::listing::Listing;
 use muster_proto::v1::{ListTasksRequest, RunOptions, RunSummary, Verdict};
 
-use super::Context;
 use super::outputs::{self, is_framework};
+use super::{Context, go_json};
 use crate::args::run::ReportArgs;
 use crate::exit_code::{COLLECT, FAILED, Failure, INCOMPLETE, OK};
 use crate::host::Reader;
@@ -25,6 +25,7 @@ pub(crate) struct Reporting {
     junit: Option<(Junit, String)>,
     /// Outcome of adding the results to that file, once this is done.
     junit_filled: Option<Result<(), Failure>>,
+    go_json: bool,
     run_id: String,
     /// Reasons why the run is not green although its results are: exit code and message.
     spoiled: Vec<(u8, String)>,
@@ -40,7 +41,7 @@ impl Reporting {
         if context.json() {
             reports.add("standard output", Ndjson::on_stdout(run_id));
         } else {
-            let human = Human::on_stdout(context.screen, context.hints(run_id), fresh, args);
+            let human = Human::create(context.screen, context.hints(run_id), fresh, args);
             reports.add("standard output", human);
         }
         if let Some(path) = &args.events {
@@ -48,7 +49,14 @@ impl Reporting {
             reports.add(path.display().to_string(), events);
         }
         let junit = args.junit.as_deref().map(|path| junit(path, run_id)).transpose()?;
-        Ok(Self { reports, junit, junit_filled: None, run_id: run_id.to_owned(), spoiled: Vec::new() })
+        Ok(Self {
+            reports,
+            junit,
+            junit_filled: None,
+            go_json: args.go_json,
+            run_id: run_id.to_owned(),
+            spoiled: Vec::new(),
+        })
     }
 
     /// Also writes a JUnit file to `path`, unless the user chose another path. An empty path is ignored.
@@ -137,13 +145,26 @@ impl Reporting {
             out::complain(line);
             return OK;
         }
-        let not_built = spoiled.iter().any(|(code, _)| *code == COLLECT);
-        match (run.exit_code(), spoiled.iter().map(|(code, _)| *code).min()) {
-            (code, _) if not_built && !matches!(code, 124 | 130) => COLLECT,
-            // The smallest of the possible codes is the worst one: failed comes before incomplete.
-            (0 | 7 | INCOMPLETE, Some(code)) => code,
-            (code, _) => code,
+        if self.go_json {
+            let troubles: Vec<&str> = spoiled.iter().map(|(_, line)| line.as_str()).collect();
+            let printed = Box::pin(go_json::print(context, run, exit_code(run, &spoiled), &troubles)).await;
+            // Without a message, the reader has exited.
+            if let Some(failure) = printed.err().filter(|failure| !failure.message.is_empty()) {
+                out::complain(&format!("the output of -json is incomplete: {failure}"));
+                spoiled.push((INCOMPLETE, failure.message));
+            }
         }
+        exit_code(run, &spoiled)
+    }
+}
+
+fn exit_code(run: &RunSummary, spoiled: &[(u8, String)]) -> u8 {
+    let not_built = spoiled.iter().any(|(code, _)| *code == COLLECT);
+    match (run.exit_code(), spoiled.iter().map(|(code, _)| *code).min()) {
+        (code, _) if not_built && !matches!(code, 124 | 130) => COLLECT,
+        // The smallest of the possible codes is the worst one: failed comes before incomplete.
+        (0 | 7 | INCOMPLETE, Some(code)) => code,
+        (code, _) => code,
     }
 }
 

@@ -91,6 +91,10 @@ fn asked(context: &Context, args: &mut RunArgs) -> Result<Option<programs::Invoc
     {
         out::complain(&format!("-failfast is ignored, because {cause}; use --fail-fast, before the --"));
     }
+    args.reports.go_json = asked.wants_go_json();
+    if args.reports.go_json && context.json() {
+        return Err(Failure::usage("-json and --output json both need standard output: use -json with --events FILE"));
+    }
     args.hosting.slots = asked.slots(args.hosting.slots);
     Ok(Some(asked))
 }

@@ -43,10 +43,11 @@ pub(crate) struct Human {
 }
 
 impl Human {
-    /// Creates a report on standard output. It redraws a live region if the screen supports this.
-    pub(crate) fn on_stdout(screen: Screen, hints: Hints, fresh: bool, args: &ReportArgs) -> Self {
-        let mut human = Self::new(Box::new(io::stdout()), screen, hints, fresh);
-        human.live = (screen.live && !args.no_progress).then(Live::on_stdout);
+    /// Creates a report on standard output, or on standard error with Go's `-json`.
+    pub(crate) fn create(screen: Screen, hints: Hints, fresh: bool, args: &ReportArgs) -> Self {
+        let out: Box<dyn Write + Send> = if args.go_json { Box::new(io::stderr()) } else { Box::new(io::stdout()) };
+        let mut human = Self::new(out, screen, hints, fresh);
+        human.live = (screen.live && !args.no_progress && !args.go_json).then(Live::on_stdout);
         human.all_failures = args.all_failures;
         human
     }
@@ -80,9 +81,7 @@ impl Human {
             None => write(),
         };
         // On a terminal, an error means that the reader has exited.
-        let gone =
-            |error: io::Error| if self.screen.columns.is_some() { io::ErrorKind::BrokenPipe.into() } else { error };
-        written.map_err(gone)
+        written.map_err(|error| if self.screen.columns.is_some() { io::ErrorKind::BrokenPipe.into() } else { error })
     }
 
     fn opened(&mut self, run: &RunSummary) {

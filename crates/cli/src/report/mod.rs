@@ -4,6 +4,7 @@
 pub(crate) mod events;
 pub(crate) mod failure;
 pub(crate) mod file;
+pub(crate) mod go_json;
 pub(crate) mod hints;
 pub(crate) mod human;
 pub(crate) mod junit;

@@ -28,6 +28,10 @@ pub struct Arguments {
     pub output_dir: Option<String>,
     /// True if the output of all tests is shown, also of those that pass: `-v`.
     pub verbose: bool,
+    /// True for `-json`, which is not among [`Self::flags`].
+    pub json: bool,
+    /// True if `-bench` selects benchmarks. Each package is then one task.
+    pub bench: bool,
     /// Number of packages that run at once: `-p`.
     pub at_once: Option<u32>,
     /// The flags among [`WRITES`] that were given.
@@ -35,17 +39,14 @@ pub struct Arguments {
 }
 
 const BUILDS: &str = "muster runs what it builds; to build only, use go test";
-const MEASURES: &str = "muster runs tests; to measure, use go test";
 const SEEDS: &str = "muster runs the seeds of fuzz tests; to find new ones, use go test";
 /// Flags that muster sets itself or cannot accept, and why.
-const REFUSED: [Refused; 16] = [
+const REFUSED: [Refused; 14] = [
     ("-c", BUILDS),
     ("-o", BUILDS),
     ("-n", BUILDS),
     ("-i", BUILDS),
-    ("-json", "muster reads the output itself; --events FILE before the -- writes JSON, --junit FILE a report"),
     ("-list", "muster lists the tests itself; to select tests, use -run"),
-    ("-bench", MEASURES),
     ("-fuzz", SEEDS),
     ("-fuzztime", SEEDS),
     ("-fuzzminimizetime", SEEDS),
@@ -59,7 +60,8 @@ const REFUSED: [Refused; 16] = [
 /// Flags that make programs write files on the machine where they run, beside the profile of coverage.
 const WRITES: [&str; 5] = ["cpuprofile", "memprofile", "blockprofile", "mutexprofile", "trace"];
 /// Flags that do not take the next argument as their value.
-const WITHOUT_VALUE: [&str; 17] = [
+const WITHOUT_VALUE: [&str; 18] = [
+    "json",
     "a",
     "benchmem",
     "v",
@@ -168,10 +170,21 @@ impl Arguments {
             }
             match name.as_str() {
                 "exec" => exec = Some(value.clone().ok_or("-exec needs a command, such as sudo")?),
-                "coverprofile" => {}
+                "coverprofile" | "json" => {}
                 _ => read.flags.append(&mut given),
             }
             read.note(&name, value)?;
+        }
+        if read.json {
+            // Programs then keep the output of all tests.
+            read.flags.push("-v".to_owned());
+        }
+        if read.bench {
+            if read.profile.is_some() {
+                return Err("-bench cannot be used with -coverprofile: run the benchmarks by themselves".to_owned());
+            }
+            // As in Go, so that they do not disturb each other.
+            read.at_once = Some(1);
         }
         read.wrapper = exec::wrapper(exec.as_deref())?;
         Ok(read)
@@ -182,6 +195,8 @@ impl Arguments {
             "run" => self.run = value,
             "skip" => self.skip = value,
             "v" => self.verbose = is_on(value.as_deref()),
+            "json" => self.json = is_on(value.as_deref()),
+            "bench" => self.bench = value.is_some_and(|pattern| !pattern.is_empty()),
             "p" => {
                 let at_once = value.as_deref().and_then(|value| value.parse().ok()).filter(|at_once| *at_once > 0);
                 self.at_once = Some(at_once.ok_or("-p must be a number of packages, at least 1")?);
@@ -288,9 +303,8 @@ mod tests {
     #[test]
     fn refused_flags_suggest_alternatives() {
         for (line, word) in [
-            ("-json", "--junit"),
             ("-count=0", "go vet"),
-            ("-test.bench .", "go test"),
+            ("-test.bench . -coverprofile c", "by themselves"),
             ("-c", "builds"),
             ("-p 0", "1"),
             ("-exec", "sudo"),

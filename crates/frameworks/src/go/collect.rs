@@ -125,6 +125,13 @@ impl<'a> Packages<'a> {
         let selection = Arguments { wrapper: self.wrapper().to_vec(), ..Arguments::of_program(&start.args) };
         start.args.retain(|word| !is_replaced(word));
         self.profile.as_ref().map_or(Ok(()), Profile::begin)?;
+        if self.request.arguments.bench {
+            // Benchmarks run after the tests, in their process.
+            let name = names::of_package(Path::new(&start.cwd), &self.base);
+            let command = whole(self.wrapper(), &start, selection.run.as_deref());
+            (self.listed)(Listing { wholes: vec![Whole { name, command }], ..Listing::default() });
+            return Ok(());
+        }
         let listed = listing::list(&start, &selection);
         self.assemble(&start, selection.run.as_deref(), listed)
     }

@@ -20,5 +20,6 @@ mod starts;
 mod stop;
 
 pub use collect::collect;
+pub use names::import_path;
 pub use request::{GoError, Request};
 pub use stop::Stop;

@@ -20,7 +20,7 @@ fn last(dir: &Path) -> String {
 }
 
 /// Returns the path of the nearest module above, joined with the path from there.
-fn import_path(dir: &Path) -> Option<String> {
+pub fn import_path(dir: &Path) -> Option<String> {
     let module = |above: &Path| {
         let file = above.join("go.mod");
         let text = text::read(&file, CONFIG_FILE_BYTES_MAX).ok()??;

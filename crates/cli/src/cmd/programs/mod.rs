@@ -99,6 +99,10 @@ impl Invocation {
         }
     }
 
+    pub(super) fn wants_go_json(&self) -> bool {
+        self.framework == Framework::Go.name() && Arguments::read(&self.words).is_ok_and(|arguments| arguments.json)
+    }
+
     /// Returns true if the last test of a program reports the code coverage of all its tests.
     pub(super) fn says_coverage(&self) -> bool {
         self.framework == Framework::Go.name()

@@ -1,0 +1,101 @@
+//! Go's `-json`: prints the stored results and outputs of a run that has ended.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::io::{self, BufWriter, Stdout};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use muster_frameworks::go::import_path;
+use muster_frameworks::{described, programs};
+use muster_proto::v1::{ListTasksRequest, OutputRequest, RunSummary, TaskRow, TaskSpec};
+
+use super::{Context, outputs};
+use crate::exit_code::Failure;
+use crate::host::Reader;
+use crate::report::go_json::{GoJson, is_excused};
+
+struct Printer<'a> {
+    run_id: &'a str,
+    reader: Reader,
+    json: GoJson<BufWriter<Stdout>>,
+    /// Import paths by the name of the program.
+    packages: BTreeMap<String, String>,
+    /// Workers that have not given an output. Each further try would wait again.
+    silent: BTreeSet<String>,
+}
+
+/// Prints all tests. `troubles` are the other reasons why the run is not green.
+pub(super) async fn print(context: &Context, run: &RunSummary, code: u8, troubles: &[&str]) -> Result<(), Failure> {
+    let (mut reader, json) = (Reader::open(&context.place).await?, GoJson::new(BufWriter::new(io::stdout())));
+    // The summary of a watcher lacks the programs.
+    let packages = packages(&reader.get(&run.run_id).await?);
+    let mut printer = Printer { run_id: &run.run_id, reader, json, packages, silent: BTreeSet::new() };
+    let mut request = ListTasksRequest { run_id: run.run_id.clone(), with_specs: true, ..Default::default() };
+    loop {
+        let page = printer.reader.tasks(&request).await?;
+        for (row, spec) in page.rows.iter().zip(&page.specs) {
+            printer.task(row, spec).await.map_err(|error| Failure::output(&error))?;
+        }
+        if page.next_index == 0 {
+            return printer.json.finish(code, troubles).map_err(|error| Failure::output(&error));
+        }
+        request.from_index = page.next_index;
+    }
+}
+
+/// Returns the import paths. The programs of an old run are gone, so its packages keep muster's names.
+fn packages(run: &RunSummary) -> BTreeMap<String, String> {
+    let named = run.options.iter().flat_map(|options| &options.runner).flat_map(|runner| &runner.programs);
+    let warn = |error: &io::Error| crate::out::complain(&format!("-json lacks the import paths: {error}"));
+    let all = named.flat_map(|program| match program.argv.first() {
+        Some(dir) if program.dialect == described::DIALECT => {
+            described::all(Path::new(dir)).inspect_err(warn).unwrap_or_default()
+        }
+        _ => vec![program.clone()],
+    });
+    all.filter_map(|program| Some((program.name, import_path(Path::new(&program.cwd))?))).collect()
+}
+
+impl Printer<'_> {
+    async fn task(&mut self, row: &TaskRow, spec: &TaskSpec) -> io::Result<()> {
+        let (program, test) = programs::of_item(&spec.item);
+        let package = match spec.command.as_ref().filter(|_| spec.item.is_empty()) {
+            Some(whole) => import_path(Path::new(OsStr::from_bytes(&whole.cwd))).unwrap_or_else(|| row.name.clone()),
+            None => self.packages.get(program).map_or(program, String::as_str).to_owned(),
+        };
+        let report = row.attempts.last().and_then(|last| last.report.as_ref());
+        self.json.begin_task(&package, test, report)?;
+        // Some readers count the failures that they find in the output.
+        if !is_excused(row) {
+            self.output(row).await?;
+        }
+        self.json.end_task(row, report)?;
+        outputs::covered(row).map_or(Ok(()), |covered| self.json.add_line(&format!("coverage: {covered}")))
+    }
+
+    async fn output(&mut self, row: &TaskRow) -> io::Result<()> {
+        let Some((last, report)) = row.attempts.last().and_then(|last| Some((last, last.report.as_ref()?))) else {
+            return Ok(());
+        };
+        let kept = [&report.output_head[..], &report.output_tail[..]].concat();
+        if report.output_bytes <= kept.len() as u64 {
+            return self.json.add_output(&kept);
+        }
+        if !self.silent.contains(&last.worker) {
+            let (run_id, index, attempt) = (self.run_id.to_owned(), row.index, last.number);
+            let request = OutputRequest { run_id, index, attempt, ..Default::default() };
+            let mut written = Ok(());
+            let mut sink = |bytes: &[u8]| {
+                written = self.json.add_output(bytes);
+                written.as_ref().copied().map_err(Failure::output)
+            };
+            let Err(failure) = self.reader.output(request, &mut sink).await else { return Ok(()) };
+            written?;
+            crate::out::complain(&format!("-json lacks output and subtests from worker {}: {failure}", last.worker));
+            self.silent.insert(last.worker.clone());
+        }
+        self.json.add_output(b"muster: the whole output of this test cannot be read\n")?;
+        self.json.add_output(&report.output_tail)
+    }
+}
