@@ -68,5 +68,5 @@ pub use peer::bootstrap::{Formation, PeerAddress};
 pub use peer::{Dial, Dialled, PEER_MAGIC, PeerStream};
 pub use reads::ReadError as FreshnessError;
 pub use seed::seed;
-pub use start::{RaftOptions, Timing, start, start_member, warm_up};
+pub use start::{RaftOptions, Timing, start, start_member};
 pub use state_machine::Marked;

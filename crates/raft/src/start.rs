@@ -104,13 +104,6 @@ impl RaftOptions {
     }
 }
 
-/// Fills the histogram tables of the log's writer and of the consensus core. This takes about 15 ms of processor time,
-/// once per process. [`start`] does it if it was not done before. If something waits for the start, call this as early
-/// as possible on a thread of its own.
-pub fn warm_up() {
-    let _ = base2histogram::Histogram::<()>::new();
-}
-
 /// Starts a node that runs alone. Returns when it leads and its state holds everything that was ever acknowledged.
 pub async fn start(options: RaftOptions) -> Result<RaftHandle, StartError> {
     let opened = open_beside(&options, Role::Alone).await?;
@@ -125,8 +118,6 @@ pub async fn start_member(options: RaftOptions) -> Result<RaftHandle, StartError
 }
 
 async fn open_beside(options: &RaftOptions, role: Role) -> Result<Opened, StartError> {
-    // Runs at the same time as the first writes to the disk.
-    tokio::task::spawn_blocking(warm_up);
     let opening = options.clone();
     blocking(move || open(&opening, role)).await?
 }

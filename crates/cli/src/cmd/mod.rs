@@ -85,10 +85,6 @@ impl Context {
 
 /// Runs the command.
 pub(crate) async fn run(cli: Cli) -> CommandResult {
-    if cli.global.cluster.is_none() && matches!(cli.command, Command::Run(_) | Command::Attach(_) | Command::Rerun(_)) {
-        // A third of the startup time goes into tables that consensus needs, so another thread builds them.
-        std::thread::spawn(muster_raft::warm_up);
-    }
     let mut place = ProjectDir::find(cli.global.data_dir.as_deref())?;
     if let Some(cluster) = &cli.global.cluster {
         place.cluster = Some(Endpoints::parse("--cluster", cluster, access(&cli.global.access)?)?);
