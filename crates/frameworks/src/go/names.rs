@@ -9,10 +9,22 @@ use crate::limits::CONFIG_FILE_BYTES_MAX;
 /// Returns the name of the package in `dir`. `base` is the root of the tested module or workspace.
 pub(super) fn of_package(dir: &Path, base: &Path) -> String {
     match dir.strip_prefix(base) {
-        Ok(inside) if !inside.as_os_str().is_empty() => inside.to_string_lossy().into_owned(),
-        Ok(_) => import_path(dir).map_or_else(|| last(dir), |path| short(&path).to_owned()),
+        Ok(inside) if inside.as_os_str().is_empty() => of_root(base),
+        // Numbers in the order of the build would make a rerun take the other package.
+        Ok(inside) if inside == Path::new(&of_root(base)) && has_tests(base) => format!("{}#2", inside.display()),
+        Ok(inside) => inside.to_string_lossy().into_owned(),
         Err(_) => import_path(dir).unwrap_or_else(|| dir.to_string_lossy().into_owned()),
     }
+}
+
+fn of_root(base: &Path) -> String {
+    import_path(base).map_or_else(|| last(base), |path| short(&path).to_owned())
+}
+
+/// Go finds no tests in an unreadable directory either.
+fn has_tests(dir: &Path) -> bool {
+    let mut entries = dir.read_dir().into_iter().flatten().flatten();
+    entries.any(|entry| entry.file_name().as_encoded_bytes().ends_with(b"_test.go"))
 }
 
 fn last(dir: &Path) -> String {
@@ -51,6 +63,16 @@ mod tests {
     use std::fs;
 
     use super::*;
+
+    #[test]
+    fn root_keeps_a_shared_name() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let base = dir.path();
+        fs::write(base.join("go.mod"), "module example.com/m\n").expect("writable");
+        assert_eq!(of_package(&base.join("m"), base), "m");
+        fs::write(base.join("a_test.go"), "package m\n").expect("writable");
+        assert_eq!([of_package(&base.join("m"), base), of_package(base, base)], ["m#2", "m"]);
+    }
 
     #[test]
     fn directory_or_import_names_package() {
