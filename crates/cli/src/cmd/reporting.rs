@@ -1,6 +1,7 @@
 //! The reports of one command, from its arguments. They are created before anything runs, so that a wrong path is
 //! reported early.
 
+use std::io::IsTerminal;
 use std::path::Path;
 
 use muster_frameworks::Framework;
@@ -17,6 +18,7 @@ use crate::out;
 use crate::report::human::Human;
 use crate::report::junit::{Junit, Style};
 use crate::report::ndjson::Ndjson;
+use crate::report::warnings::Warnings;
 use crate::report::{Event, Reports};
 
 /// Reports that receive events, and the file that is written at the end.
@@ -40,6 +42,8 @@ impl Reporting {
         let mut reports = Reports::default();
         if context.json() {
             reports.add("standard output", Ndjson::on_stdout(run_id));
+        } else if args.go_json && !std::io::stderr().is_terminal() {
+            reports.add("standard error", Warnings);
         } else {
             let human = Human::create(context.screen, context.hints(run_id), fresh, args);
             reports.add("standard output", human);

@@ -18,6 +18,7 @@ mod shared_causes;
 pub(crate) mod table;
 pub(crate) mod tally;
 pub(crate) mod text;
+pub(crate) mod warnings;
 
 pub(crate) use events::{Event, Report, Reports};
 pub(crate) use muster_report::{attempt, duration, json, json_words, sanitise, status_json};

@@ -49,7 +49,7 @@ fn events_are_those_of_go_test() {
     for _ in 0..2 {
         let done = module.muster(&["run", "--run-id", "a", "--", "-json", "./..."]).exits(1);
         assert_eq!(events(&done.stdout), wanted);
-        assert!(done.stderr.contains("4 selected"), "{}", done.stderr);
+        assert_eq!(done.stderr, "", "gotestsum counts each line as an error");
     }
     module.muster(&["run", "--output", "json", "--", "-json"]).exits(2).says("--events");
 }
