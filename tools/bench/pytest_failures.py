@@ -33,6 +33,7 @@ SERVER = "import pytest\n\n\n@pytest.fixture(scope='session')\ndef server():\n  
 # The files, and the arguments of pytest.
 SUITES: dict[str, tuple[Files, list[str]]] = {
     "one-failure": (modules() | {"test_5.py": module(100, "number < 99")}, []),
+    "long-suite": ({f"test_{number:02}.py": module(100) for number in range(30)} | {"test_25.py": module(100, "number < 99")}, []),
     "exit-first": (modules() | {"test_5.py": module(100, "number < 99")}, ["-x"]),
     "every-tenth": (modules("number % 10"), []),
     "one-file": ({"test_0.py": module(800, "number % 10")}, []),

@@ -106,3 +106,14 @@ fn lock_taken_while_loading_holds_nobody_up() {
     let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", TESTS)]) else { return };
     suite.muster(&["--slots", "2"]).exits(1).says(COUNTS).says("the suite locks lock while it is loaded");
 }
+
+#[test]
+fn load_error_counts_first_for_exit_first() {
+    let files = [("test_a.py", "def test_a(): open('ran', 'w').close()"), ("test_b.py", "import nothing_like_it")];
+    let Some(suite) = Suite::new(&files) else { return };
+    suite
+        .muster(&["--slots", "1", "--", "-x", "--continue-on-collection-errors"])
+        .exits(1)
+        .says("1 failed + 1 cancelled");
+    assert!(!suite.sandbox.path("ran").exists());
+}

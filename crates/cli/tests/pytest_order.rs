@@ -423,3 +423,35 @@ def test_after(ARGUMENT): pass
         };
     }
 }
+
+/// Each slot gets two files. `test_open` and `test_spoil` are too slow for a sample, so it takes a second check to fail.
+#[test]
+fn long_suite_has_the_results_of_pytest() {
+    let opening = "\
+import os, time, pytest
+def test_open():
+    with open('opened', 'a') as log: print(os.getpid(), file=log)
+    time.sleep(3)
+    while not os.path.exists('tried'): time.sleep(0.01)
+@pytest.mark.parametrize('number', range(10))
+def test_look(number): pass
+";
+    let spoiling = "import time, shop\ndef test_spoil(): time.sleep(2.1); shop.shelf().append('mould')\n";
+    let buying = "\
+import shop
+def test_fresh(): assert 'mould' not in shop.shelf()
+def test_buy():
+    open('tried', 'w').close()
+    assert 'bread' in shop.shelf()
+";
+    let baking = "import shop\ndef test_bake(): shop.shelf().append('bread')\n";
+    let files = [SHOP, ("test_a.py", baking), ("test_b.py", opening), ("test_c.py", spoiling), ("test_d.py", buying)];
+    let Some(suite) = Suite::new(&files) else { return };
+    let done = suite
+        .muster(&["--slots", "2", "--group-by", "file"])
+        .exits(1)
+        .says("14 passed")
+        .says("assert 'mould' not in ['bread', 'mould']");
+    done.says("passed in pytest's: test_d.py::test_buy");
+    assert_eq!(suite.sandbox.lines("opened").len(), 1);
+}

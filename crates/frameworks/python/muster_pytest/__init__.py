@@ -46,6 +46,8 @@ run: tests may have changed either.
     checks.py       which failures are checked
     sequence.py     whether tests ran in the order of the listing
     durations.py    ... and how long the earlier ones take
+    sample.py       ... and which of them run again if they are slow
+    traces.py       ... such as those that have prepared something
     workdir.py      tests that leave the working directory changed
     following.py    the next test, while it is not known
     setups.py       whether a new process can replace a runner

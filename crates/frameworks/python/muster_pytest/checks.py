@@ -6,10 +6,11 @@ import contextlib
 import os
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import journal, reordered
+from muster_pytest import journal, limits, reordered
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
 from muster_pytest.sequence import Sequence
+from muster_pytest.traces import Traces
 
 if TYPE_CHECKING:
     import pytest
@@ -24,14 +25,19 @@ Result = dict[str, Any]
 class Checks:
     def __init__(self, config: pytest.Config, context: Context, tests: dict[str, pytest.Item], kept: journal.Journal) -> None:
         self.config, self.context, self.tests, self.journal = config, context, tests, kept
-        self.sequence = Sequence(tests, context.only_worker)
+        self.sequence = Sequence(tests, context.only_worker, context.slots)
         self.confirmed = reordered.remembered(config, reordered.CONFIRMED)
         self.overwrites = Overwrites(context.directory)
         self.has_begun = False
+        # How long this process and its session fixtures took to start.
+        self.start_s = 0.0
+        self.traces = Traces()
 
     def begin(self, entry: Entry) -> None:
         """Call before the first test. The directory of its output belongs to the run."""
         self.has_begun = True
+        if self.context.only_worker and not isinstance(self, WholeChecks):
+            self.traces.watch_globals()
         if not entry.get("output"):
             return
         # If nothing can be written there, the results say that their output is lost.
@@ -40,24 +46,50 @@ class Checks:
             plugin: Any = self.config.pluginmanager.get_plugin("muster")
             plugin.watch.opened.note_own(descriptor)
 
+    def note_start(self, entry: Entry, start_s: float) -> None:
+        self.sequence.add(entry["item"])
+        self.sequence.durations.groups[self.sequence.last] = entry.get("whole_group", 0)
+        self.traces.begin(start_s)
+
+    def note_end(self, entry: Entry, result: Result, seconds: float, start_s: float) -> None:
+        self.sequence.took(entry["item"], seconds)
+        self.start_s = start_s
+        if self.traces.are_left(start_s, has_failed=result["outcome"] == "failed"):
+            self.sequence.durations.traces[self.sequence.last] = 1
+
     def judge(self, entry: Entry, item: pytest.Item, result: Result, collided: bool, seconds: float) -> None:
         """Marks a failure whose test is to run once more, behind those that are listed before it."""
         name = entry["item"]
         if result["outcome"] != "failed":
+            if entry.get("in_order") and not (entry.get("wide") or entry.get("confirms")) and self.sequence.lacks_company(name):
+                result.update(outcome="failed", message="it failed once, and its check was not finished")
+                result.update(doubtful=True, shares_check=True, widens=True)
             return
         failure = reordered.signature(item.nodeid, result)
         is_known = failure in self.confirmed
         if (not entry.get("in_order") or entry.get("catches_up")) and not entry.get("settled"):
-            result.update(self.sequence.doubt(name, is_known, collided))
+            # A new process would repeat less than this one has run.
+            if collided or not (entry.get("catches_up") and self.sequence.is_sampled(name)):
+                result.update(self.sequence.doubt(name, is_known, collided, self.start_s))
             # This comes last: two runners that watch each other see nothing.
             may_watch = "doubtful" not in result and not is_known and entry.get("others") and self.context.directory
             folders = {str(self.config.invocation_params.dir), str(item.path.parent)}
             if may_watch and self.overwrites.are_beside(folders, name, seconds):
-                result.update(self.sequence.doubt(name, is_known=False, collided=True))
+                result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
             if "doubtful" in result and self.context.failures_max:
                 result["may_stop"] = True
         if "doubtful" not in result and (is_known or entry.get("in_order")):
             self.journal.keep_confirmed(failure)
+        if "doubtful" not in result and not is_known and self.lacks_other_files(name):
+            self.journal.keep_unchecked(item.nodeid)
+
+    def lacks_other_files(self, name: str) -> bool:
+        sequence = self.sequence
+        return sequence.only_worker and not (sequence.is_in_order() or sequence.can_repeat_all(name, estimate=True))
+
+    def seconds_before(self, entry: Entry) -> float:
+        """Time limit for the tests that are repeated before this one."""
+        return limits.BEFORE_S + (limits.SAMPLE_SLOT_S * self.context.slots if entry.get("wide") else 0)
 
     def note_pass(self, entry: Entry, item: pytest.Item) -> None:
         if entry.get("in_order") and not entry.get("confirms"):
@@ -65,7 +97,7 @@ class Checks:
 
     def missing_before(self, entry: Entry) -> list[tuple[str, pytest.Item]]:
         """What is listed before the test and did not run here, but for what has ended its process. How that ends is known already."""
-        missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()))
+        missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()), bool(entry.get("wide")))
         return [(each, self.tests[each]) for each in missing if not isinstance(self.tests[each], Stand)]
 
 

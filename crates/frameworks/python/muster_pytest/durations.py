@@ -1,31 +1,49 @@
-"""How long each test of a run took on this machine. Runners share a mapped file, which outlives them and their template."""
+"""How long each test of a run took on this machine, and what else checks need to know of it.
+
+Runners share a mapped file, which outlives them and their template.
+"""
 
 from __future__ import annotations
 
 import mmap
 import os
+from typing import TYPE_CHECKING
 
 from muster_pytest import limits
 
-FLOAT_BYTES = 4
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+# Of all columns.
+TEST_BYTES = 11
 # Stays if the test ends its process.
 RUNNING = -1.0
 
 
 class Durations:
     def __init__(self, count: int) -> None:
-        # By position in the listing; 0 for a test that has not begun.
-        self.seconds = memoryview(bytearray(FLOAT_BYTES * count)).cast("f")
+        self.count = count
+        self.divide(memoryview(bytearray(TEST_BYTES * count)))
+
+    def divide(self, memory: memoryview) -> None:
+        """Each column has a value for each position in the listing. Flags share no byte, because several processes write them."""
+        count = self.count
+        # 0 for a test that has not begun.
+        self.seconds = memory[: 4 * count].cast("f")
+        # The number of its group if that stays whole, else 0.
+        self.groups = memory[4 * count : 8 * count].cast("I")
+        # It has left traces; a check with a sample must run it; it ran before such a failure in the same process.
+        self.traces, self.planned, self.company = (memory[at * count : (at + 1) * count] for at in range(8, TEST_BYTES))
 
     def share(self, directory: str) -> int:
         """Returns the descriptor that stays open."""
         with open(os.path.join(directory, "durations"), "a+b") as file:
             # Otherwise a full disk would kill this process when it notes a duration.
-            os.posix_fallocate(file.fileno(), 0, self.seconds.nbytes)
+            os.posix_fallocate(file.fileno(), 0, TEST_BYTES * self.count)
             # mmap takes the same free number, and does not tell it.
             descriptor = os.dup(file.fileno())
             os.close(descriptor)
-            self.seconds = memoryview(mmap.mmap(file.fileno(), self.seconds.nbytes)).cast("f")
+            self.divide(memoryview(mmap.mmap(file.fileno(), TEST_BYTES * self.count)))
         return descriptor
 
     def note(self, position: int, seconds: float) -> None:
@@ -42,9 +60,14 @@ class Durations:
     def may_crash(self, position: int) -> bool:
         return self.seconds[position] == RUNNING
 
+    def estimate(self, positions: Iterable[int]) -> float:
+        """How long these tests take. Those that have not ended count at the average of the others."""
+        noted = [self.seconds[position] for position in positions]
+        known = [seconds for seconds in noted if seconds > 0]
+        return sum(known) * len(noted) / len(known) if known else 0
+
     def is_quick_before(self, position: int, estimate: bool) -> bool:
         """Whether the earlier tests can run again in time. `estimate` counts those that have not ended at the average."""
         if position > limits.EARLIER_TESTS_MAX:
             return False
-        known = [seconds for seconds in self.seconds[:position] if seconds > 0]
-        return sum(known) * (position / len(known) if estimate and known else 1) <= limits.EARLIER_S
+        return self.estimate(range(position) if estimate else filter(self.has_ended, range(position))) <= limits.EARLIER_S

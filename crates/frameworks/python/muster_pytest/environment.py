@@ -273,6 +273,9 @@ def passes_on(filename):
 
 def installed(filename):
     """Whether a file belongs to an installed package rather than to the suite."""
+    # Each runner asks this for all modules, and `abspath` is slow.
+    if ".." not in filename and ("/site-packages/" in filename or filename.startswith(FOREIGN)):
+        return True
     parts = os.path.abspath(filename).split(os.sep)
     if "site-packages" in parts or "dist-packages" in parts or filename.startswith("<"):
         return True

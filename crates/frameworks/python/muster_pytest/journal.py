@@ -169,6 +169,9 @@ class Journal:
     def keep_confirmed(self, failure: str) -> None:
         self.append({"confirmed": failure})
 
+    def keep_unchecked(self, nodeid: str) -> None:
+        self.append({"unchecked": nodeid})
+
     def keep_workdir(self, summary: object) -> None:
         if self.size:
             self.append({"workdir": summary})

@@ -29,6 +29,15 @@ ANSWER_MS = 2
 # A failure out of order is checked behind all earlier tests, if they take this long at most and are this many.
 EARLIER_S = 5
 EARLIER_TESTS_MAX = 10_000
+# Otherwise it is checked behind a sample of them, if they take this long for each slot at most: the result waits for them.
+SAMPLE_SLOT_S = 60
+# Time for all such failures of a run together, with the earlier tests of their files.
+SAMPLE_FILES_S = 3
+# Time for the tests of a sample that have left traces, and for each of its two other parts.
+SAMPLE_TRACES_S = 2.0
+SAMPLE_OTHERS_S = 0.3
+# Globals that are looked at after each test.
+TRACED_GLOBALS_MAX = 500
 # After a failure beside changed files: how long a runner watches whether others overwrite them, and how often.
 OVERWRITE_WAIT_MS = 500
 OVERWRITE_WAITS_MAX = 3

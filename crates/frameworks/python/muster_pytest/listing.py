@@ -46,13 +46,13 @@ class Listing:
         elif report.failed:
             self.failed.setdefault(report.nodeid, report)
 
-    def name_tests(self, items, stand_for_failed):
+    def name_tests(self, items, stand_for_failed, maxfail: int):
         """Gives every test its name: its nodeid, numbered from its second appearance on."""
-        for item in items:
-            self.name(item)
-        reports = [*self.skipped.values(), *(self.failed.values() if stand_for_failed else ())]
-        for report in reports:
-            self.name(Stand(report, self.places))
+        others = [*items, *(Stand(report, self.places) for report in self.skipped.values())]
+        failed = [Stand(report, self.places) for report in self.failed.values() if stand_for_failed]
+        # With enough of these, pytest stops before the first test.
+        for test in failed + others if 0 < maxfail <= len(failed) else others + failed:
+            self.name(test)
 
     def name(self, test):
         nodeid = clean(test.nodeid)

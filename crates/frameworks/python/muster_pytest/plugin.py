@@ -189,7 +189,7 @@ class Plugin:
         self.stop_rewriting()
         self.watch.stop()
         self.seeded.stop()
-        self.listing.name_tests(session.items, going_on)
+        self.listing.name_tests(session.items, going_on, self.wishes.maxfail)
         if role == "report":
             return None if failed else self.join(session)
         # Once tests have run, the template cannot take over, and this runner runs those that it has.

@@ -50,3 +50,9 @@ def remember(config: pytest.Config, passed: list[tuple[str, bool]]) -> None:
     again = known.intersection(nodeid.partition("::")[0] for nodeid, behind_all in passed if behind_all)
     store(config, BEHIND_ALL, remembered(config, BEHIND_ALL) | again)
     store(config, FILES, known.union(files))
+
+
+def tell_unchecked(failed: set[str]) -> None:
+    if failed:
+        tests = "1 failure" if len(failed) == 1 else f"{len(failed)} failures"
+        sys.stderr.write(f"muster: not all earlier tests ran before {tests}. If pytest has another result, use --slots 1.\n")

@@ -89,6 +89,7 @@ class Replay:
         processes.tell([name for record in self.found for name in record.get("left", ())])
         reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record])
         reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
+        reordered.tell_unchecked({record["unchecked"] for record in self.found if "unchecked" in record})
         workdir.tell([record["workdir"] for record in self.found if "workdir" in record])
         ended: dict[int, tuple[child.Node, str | None]] = {}
         for record in self.found:

@@ -291,11 +291,12 @@ class Runner:
             return result, ""
         _, _, message = outcome.crash(stand.report)
         result.update(outcome="failed", message=f"error while loading: {outcome.first_line(message)}")
+        self.stop_if_due(result)
         return result, self.renderer.render([stand.report], "", entry.get("color"))
 
     def execute(self, entry, item):
         note, has_exited = "", False
-        self.checks.sequence.add(entry["item"])
+        self.checks.note_start(entry, self.setups.seconds)
         self.tear_down_before(item)
         began = _monotonic()
         try:
@@ -317,14 +318,23 @@ class Runner:
             return {**result, "outcome": "elsewhere"}, ""
         if result["outcome"] == "failed":
             collided = collided or self.ports.may_have_collided() or any(copy.may_disturb(item) for copy in self.copies)
-        self.checks.sequence.took(entry["item"], _monotonic() - began)
+        self.checks.note_end(entry, result, _monotonic() - began, self.setups.seconds)
         if not has_exited:
             self.checks.judge(entry, item, result, collided, _monotonic() - began)
         doubtful = "doubtful" in result
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")
             result.pop("expectation", None)
-        if result["outcome"] == "failed" and not doubtful:
+        self.stop_if_due(result)
+        text = self.renderer.render(self.reports, note, entry.get("color"))
+        if not doubtful:
+            self.journal.keep(item, self.reports)
+        if result["outcome"] == "passed":
+            self.checks.note_pass(entry, item)
+        return result, text
+
+    def stop_if_due(self, result: dict[str, object]) -> None:
+        if result["outcome"] == "failed" and "doubtful" not in result:
             self.failures += 1
             if self.context.failures_max and self.failures >= self.context.failures_max:
                 self.session.shouldfail = self.session.shouldfail or f"stopping after {self.failures} failures"
@@ -336,12 +346,6 @@ class Runner:
                 # A failure speaks for itself, and may be checked or retried.
                 self.journal.keep_stop(self.session.shouldfail, self.session.shouldstop)
             self.leave()
-        text = self.renderer.render(self.reports, note, entry.get("color"))
-        if not doubtful:
-            self.journal.keep(item, self.reports)
-        if result["outcome"] == "passed":
-            self.checks.note_pass(entry, item)
-        return result, text
 
     def run_protocol(self, item: pytest.Item, following: object) -> None:
         self.ports.begin(item)
@@ -358,14 +362,14 @@ class Runner:
     def run_before(self, entry, item):
         """Runs that. Where it takes too long, the test runs without the rest of it."""
         before = self.checks.missing_before(entry)
-        until = _monotonic() + limits.BEFORE_S
+        until = _monotonic() + self.checks.seconds_before(entry)
         # Until its result is sent, the time limit of the last test runs on.
         self.connection.flush()
         self.tear_down_before(before[0][1] if before else item)
         owed, self.owed = self.owed, None
         # No test is in flight, so the keeper has no time limit for this.
         self.watchdog = self.watchdog or Watchdog()
-        self.watchdog.start(limits.BEFORE_S + limits.BEFORE_ONE_S, self.words.descriptor)
+        self.watchdog.start(self.checks.seconds_before(entry) + limits.BEFORE_ONE_S, self.words.descriptor)
         # Nobody reads these tracebacks, and one often takes longer than its test.
         style, self.config.option.tbstyle = getattr(self.config.option, "tbstyle", "auto"), "no"
         for (each, test), following in zip(before, [*(test for _, test in before[1:]), item]):

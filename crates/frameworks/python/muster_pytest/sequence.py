@@ -2,7 +2,7 @@
 
 A test may build on what earlier ones have left, as it can with pytest itself, and may suffer from what later ones leave. So a
 failure out of order says nothing yet. The test runs once more behind the earlier tests: all of them if that is quick, else those of
-its file.
+its file and a sample of the others.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from muster_pytest import limits
 from muster_pytest.durations import Durations
+from muster_pytest.sample import Sample
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -27,11 +28,15 @@ def file_of(name: str) -> str:
 class Sequence:
     """What one process has run. `tests` are the listed tests by name. With other workers, only the order in a file counts."""
 
-    def __init__(self, tests: dict[str, pytest.Item], only_worker: bool) -> None:
+    def __init__(self, tests: dict[str, pytest.Item], only_worker: bool, slots: int) -> None:
         self.names = list(tests)
         self.positions = {name: position for position, name in enumerate(tests)}
         self.only_worker = only_worker
         self.durations = Durations(len(tests))
+        self.sample = Sample(self.durations)
+        self.slots = slots
+        # Files whose failures are too slow for a sample. Asking again for each would take quadratic time.
+        self.unsampled: set[str] = set()
         self.highest = self.last = -1
         # Fixtures that pytest would have kept may be gone.
         self.has_torn_down = False
@@ -80,11 +85,30 @@ class Sequence:
     def can_repeat_all(self, name: str, estimate: bool = False) -> bool:
         return self.only_worker and self.durations.is_quick_before(self.positions[name], estimate)
 
-    def missing_before(self, name: str, other_files: Iterable[str] = ()) -> list[str]:
-        """The tests to run between the last one and this one."""
-        return self.repeated(self.highest + 1, name, other_files)
+    def plan_sample(self, name: str, start_s: float) -> bool:
+        """Whether there is time to check the last test behind a sample."""
+        file, end, groups = file_of(name), self.positions[name], self.durations.groups
+        if not self.only_worker or file in self.unsampled or end > limits.EARLIER_TESTS_MAX:
+            return False
+        needed = self.files[file][: bisect_left(self.files[file], end) + 1]
+        needed += [position for position in range(end) if groups[position] == groups[end]] if groups[end] else []
+        company = [position for position in map(self.positions.__getitem__, self.ran) if position < end]
+        if self.durations.estimate(range(end)) > limits.SAMPLE_SLOT_S * self.slots or not self.sample.reserve(needed, company, start_s):
+            self.unsampled.add(file)
+        return file not in self.unsampled
 
-    def repeated(self, begin: int, name: str, other_files: Iterable[str] = ()) -> list[str]:
+    def is_sampled(self, name: str) -> bool:
+        return bool(self.durations.planned[self.positions[name]])
+
+    def lacks_company(self, name: str) -> bool:
+        company = self.sample.company_before(self.positions[name])
+        return self.is_sampled(name) and not self.ran.issuperset(map(self.names.__getitem__, company))
+
+    def missing_before(self, name: str, other_files: Iterable[str] = (), wide: bool = False) -> list[str]:
+        """The tests to run between the last one and this one."""
+        return self.repeated(self.highest + 1, name, other_files, wide)
+
+    def repeated(self, begin: int, name: str, other_files: Iterable[str] = (), wide: bool = False) -> list[str]:
         """The tests from this position on that a check repeats before the named one."""
         end = self.positions[name]
         missing: set[int] = set()
@@ -94,22 +118,31 @@ class Sequence:
         if self.can_repeat_all(name):
             # The others are not part of this run.
             missing.update(filter(self.durations.has_ended, range(begin, end)))
+        elif self.is_sampled(name) and len(missing) < end - begin:
+            chosen = [*self.sample.before(end, {positions[0] for positions in self.files.values()})]
+            chosen += self.sample.company_before(end) if wide else ()
+            missing.update(position for position in chosen if position >= begin)
         return [self.names[position] for position in sorted(missing) if not self.durations.may_crash(position)]
 
-    def doubt(self, name: str, is_known: bool, collided: bool) -> dict[str, bool]:
+    def is_in_order(self) -> bool:
+        """Whether the last test ran behind all earlier tests, and no others."""
+        return self.last == self.highest < len(self.ran)
+
+    def doubt(self, name: str, is_known: bool, collided: bool, start_s: float) -> dict[str, bool]:
         """Fields for the result of the last test, if its failure may come of the order or of a collision with another runner.
 
-        `is_known`: an earlier run has checked it."""
-        file, position = file_of(name), self.positions[name]
-        if collided and not is_known:
+        `is_known`: an earlier run has checked it. `start_s`: how long a new process takes to start."""
+        file, position, collided = file_of(name), self.positions[name], collided and not is_known
+        if self.is_in_order() and not collided and file not in self.doubted:
+            return {}
+        # Also in a suite that seems quick so far.
+        is_sampled = not is_known and self.plan_sample(name, start_s)
+        if collided:
             # Only the shared check has the machine to itself.
             self.doubted[file] = True
         if file not in self.doubted:
-            is_last = position == self.highest
-            if is_last and len(self.ran) > position:
-                return {}
             repeats_all = not is_known and self.can_repeat_all(name, estimate=True)
-            if is_last and self.has_file_until(position) and not repeats_all:
-                return {}
-            self.doubted[file] = repeats_all or len(self.doubted) >= limits.DOUBTED_FILES_MAX
-        return {"doubtful": True, "shares_check": self.doubted[file], "collided": collided and not is_known}
+            if position == self.highest and self.has_file_until(position) and not repeats_all:
+                return {"doubtful": True, "shares_check": True} if is_sampled else {}
+            self.doubted[file] = repeats_all or is_sampled or len(self.doubted) >= limits.DOUBTED_FILES_MAX
+        return {"doubtful": True, "shares_check": self.doubted[file] or is_sampled, "collided": collided}

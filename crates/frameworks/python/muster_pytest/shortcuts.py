@@ -1,4 +1,4 @@
-"""Remembers answers that pytest works out again for every test. With many `conftest.py` files, that takes a tenth of its time."""
+"""Remembers answers that pytest works out again for every test."""
 
 from __future__ import annotations
 

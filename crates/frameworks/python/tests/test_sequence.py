@@ -250,10 +250,13 @@ def test_a_dependent_file_joins_the_earlier_ones(suite, keeper):
 
 
 def test_slow_earlier_files_are_not_repeated(suite, keeper):
-    slow = "import time, pytest\n@pytest.mark.parametrize('n', range(100))\ndef test_slow(n): time.sleep(0.1)"
+    slow = "import time, pytest\n@pytest.mark.parametrize('n', range(1500))\ndef test_slow(n): time.sleep(0.1)"
     suite(test_a=slow, test_b="def test_broken(): assert False")
     names = keeper.load(env=LOCAL)
-    assert "doubtful" not in keeper.fork(0, 2).run(names[0], names[-1])[1]
+    runner = keeper.fork(0, 2)
+    assert "doubtful" not in runner.run(names[0], names[-1])[1]
+    runner.stop()
+    assert "not all earlier tests ran before 1 failure." in keeper.finish()[1]
 
 
 def test_a_failure_from_outside_is_checked_even_in_order(suite, keeper):

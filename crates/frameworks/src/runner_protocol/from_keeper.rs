@@ -83,6 +83,12 @@ pub struct Item {
     /// With `in_order`: the earlier tests of these files run before it, too.
     #[serde(default, skip_serializing_if = "is_default")]
     pub earlier_files: Vec<String>,
+    /// With `in_order`: an earlier check has asked for this one, whose result is final.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub wide: bool,
+    /// Number of the test's group if that is never divided, otherwise 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub whole_group: u32,
     /// A failure is final, in whatever order the test ran.
     #[serde(default, skip_serializing_if = "is_default")]
     pub settled: bool,

@@ -147,6 +147,9 @@ pub struct TestResult {
     /// The doubtful test may have met another runner, so its check must run alone.
     #[serde(default, skip_serializing_if = "is_default")]
     pub collided: bool,
+    /// The check of the doubtful test has repeated too few tests, so it needs a second one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub widens: bool,
     /// The failure of the doubtful test may end the run, so later tests wait for its check.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_stop: bool,

@@ -71,7 +71,7 @@ impl Keeper {
     /// the cause of its failure.
     pub(in super::super) fn check_in_order(&mut self, start: &mut Start) {
         start.isolate = true;
-        self.runners.doubtful.insert((run_of(start), start.token), Check { shared: false, needs_process: true });
+        self.runners.doubtful.insert((run_of(start), start.token), Check { needs_process: true, ..Check::default() });
     }
 
     /// Queues a test that its runner has doubted.
@@ -188,7 +188,7 @@ mod tests {
         let failures =
             [("a.py::t", false), ("b.py::t", false), ("a.py::u", true), ("b.py::u", false), ("a.py::v", false)];
         for (token, (item, shared)) in (1..).zip(failures) {
-            doubtful.insert((0, token), Check { shared, needs_process: false });
+            doubtful.insert((0, token), Check { shared, ..Check::default() });
             queue.push_back(Start { token, item: item.into(), ..Start::default() });
             join_checks(&mut doubtful, &queue);
         }

@@ -149,6 +149,11 @@ impl Keeper {
         let run = first.task.unwrap_or_default().run;
         let group = batch.last().map_or(0, |start| start.group);
         let (whole, others) = (self.stays_whole(run, group), self.can_go_elsewhere(slot, run));
+        let whole_groups: Vec<u32> =
+            batch.iter().map(|start| if self.stays_whole(run, start.group) { start.group } else { 0 }).collect();
+        // One process repeats the earlier tests for the whole batch.
+        let wide =
+            batch.iter().any(|start| self.runners.doubtful.get(&(run, start.token)).is_some_and(|check| check.wide));
         let program = self.program(first).cloned();
         let program = program.as_ref();
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
@@ -162,7 +167,8 @@ impl Keeper {
         let items: Vec<Item> = batch
             .iter()
             .zip(paths)
-            .map(|(start, (output, metrics))| {
+            .zip(whole_groups)
+            .map(|((start, (output, metrics)), whole_group)| {
                 let catches_up = runner.catch_up.tokens.contains(&start.token);
                 let in_order = catches_up || self.runners.doubtful.contains_key(&(run, start.token));
                 let traceparent = self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start));
@@ -179,6 +185,8 @@ impl Keeper {
                     in_order,
                     catches_up,
                     earlier_files,
+                    wide,
+                    whole_group,
                     settled,
                     confirms,
                     others,

@@ -8,12 +8,14 @@ use muster_proto::v1::Start;
 use super::stretch::{file_of, index_of};
 
 /// How a test in doubt is checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Check {
     /// True if the check shares its process with other files.
     pub(super) shared: bool,
     /// True if no runner of other tests may do it.
     pub(super) needs_process: bool,
+    /// True for the second check of a test.
+    pub(super) wide: bool,
 }
 
 /// Tracks if a runner has run its tests in the listed order.
@@ -84,7 +86,7 @@ mod tests {
     fn reached(doubts: &[(&str, bool)], ordered: Ordered) -> usize {
         let starts: Vec<Start> =
             doubts.iter().map(|(item, _)| Start { item: (*item).into(), ..Start::default() }).collect();
-        let checks = doubts.iter().map(|(_, shared)| Check { shared: *shared, needs_process: false });
+        let checks = doubts.iter().map(|(_, shared)| Check { shared: *shared, ..Check::default() });
         reachable(&starts.iter().zip(checks).collect::<Vec<_>>(), ordered, "a.py")
     }
 
@@ -97,7 +99,7 @@ mod tests {
             for (index, file) in begun {
                 catch_up.note_start(&test(*index, file));
             }
-            catch_up.note_doubt(&test(9, "b.py"), Check { shared, needs_process: false });
+            catch_up.note_doubt(&test(9, "b.py"), Check { shared, ..Check::default() });
             catch_up.goal
         };
         assert_eq!([true, false].map(|shared| goal(&[(0, "a.py"), (1, "a.py")], shared)), [9, 0]);
