@@ -44,6 +44,7 @@ run: tests may have changed either.
     runner.py       executes tests
     whole.py        executes all tests in the process that has loaded them
     checks.py       which failures are checked
+    repairs.py      ... and which count although the check has passed
     sequence.py     whether tests ran in the order of the listing
     durations.py    ... and how long the earlier ones take
     sample.py       ... and which of them run again if they are slow
@@ -57,6 +58,7 @@ run: tests may have changed either.
     ports.py        tests that take turns with a port
     peers.py        ... and servers that several runners use
     outcome.py      from pytest's reports to one result
+    stand_in.py     ... and results without a test
     output.py       what a person should read of a test
 
     journal.py      what runners leave to the template

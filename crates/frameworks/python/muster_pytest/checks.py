@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from muster_pytest import journal, limits, reordered
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
+from muster_pytest.repairs import Repairs
 from muster_pytest.sequence import Sequence
 from muster_pytest.traces import Traces
 
@@ -32,6 +33,9 @@ class Checks:
         # How long this process and its session fixtures took to start.
         self.start_s = 0.0
         self.traces = Traces()
+        self.repairs = Repairs(config, context.directory)
+        # The last test has passed its check, but its first failure counts.
+        self.is_repaired = False
 
     def begin(self, entry: Entry) -> None:
         """Call before the first test. The directory of its output belongs to the run."""
@@ -50,6 +54,17 @@ class Checks:
         self.sequence.add(entry["item"])
         self.sequence.durations.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.traces.begin(start_s)
+        if entry.get("in_order") and not entry.get("confirms") and self.context.directory:
+            self.repairs.watch(self.sequence.last)
+
+    def reports_that_count(self, item: pytest.Item, reports: list[pytest.TestReport]) -> list[pytest.TestReport]:
+        first = self.repairs.first_failure(item, has_failed=any(report.failed for report in reports))
+        self.is_repaired = bool(first)
+        return first or reports
+
+    def keep_failure(self, reports: list[pytest.TestReport], seconds: float) -> None:
+        if self.context.directory and not self.is_repaired and any(report.failed for report in reports):
+            self.repairs.keep(self.sequence.last, reports, seconds)
 
     def note_end(self, entry: Entry, result: Result, seconds: float, start_s: float) -> None:
         self.sequence.took(entry["item"], seconds)
@@ -64,6 +79,10 @@ class Checks:
             if entry.get("in_order") and not (entry.get("wide") or entry.get("confirms")) and self.sequence.lacks_company(name):
                 result.update(outcome="failed", message="it failed once, and its check was not finished")
                 result.update(doubtful=True, shares_check=True, widens=True)
+            return
+        if self.is_repaired:
+            if entry.get("catches_up") and self.repairs.may_be_of_others():
+                result.update(doubtful=True, shares_check=True, collided=True)
             return
         failure = reordered.signature(item.nodeid, result)
         is_known = failure in self.confirmed
@@ -117,6 +136,9 @@ class WholeChecks(Checks):
             lacking = (each for each in self.sequence.repeated(0, entry["item"]) if each not in self.sequence.ran)
             if not all(isinstance(self.tests[each], Stand) for each in lacking):
                 result["doubtful"] = True
+
+    def keep_failure(self, reports: list[pytest.TestReport], seconds: float) -> None:
+        """The next session gives its own reports to the plugins, so no others can count."""
 
     def note_pass(self, entry: Entry, item: pytest.Item) -> None:
         """The order was not the cause."""

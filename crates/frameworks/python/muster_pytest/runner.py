@@ -7,13 +7,11 @@ import threading
 import time
 import traceback
 from collections import deque
-from difflib import get_close_matches
-from itertools import islice
 
 import pytest
 from _pytest.runner import CallInfo
 
-from muster_pytest import capture, elsewhere, limits, outcome, output, shape, wire
+from muster_pytest import capture, elsewhere, limits, outcome, output, shape, stand_in, wire
 from muster_pytest.added import Added
 from muster_pytest.checks import Checks
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
@@ -41,17 +39,6 @@ def broken(why):
     traceback.print_exc(file=sys.__stderr__)
     sys.__stderr__.flush()
     _exit(wire.BROKEN)
-
-
-def nearest(name, others):
-    """The names most like it: of the same function with other parameters first, then of the same file."""
-    found = []
-    for end in ("[", "::"):
-        begin = name.partition(end)[0]
-        same = (other for other in others if other.partition(end)[0] == begin and other not in found)
-        same = list(islice(same, limits.NEAREST_COMPARED_MAX))
-        found += get_close_matches(name, same, limits.NEAREST_MAX, cutoff=0)
-    return found[: limits.NEAREST_MAX]
 
 
 class Runner:
@@ -280,17 +267,10 @@ class Runner:
     def stand_in(self, entry, stand):
         """The result of what is no test of pytest's."""
         if stand is None:
-            message = f"there is no such test here: {len(self.tests)} tests were collected from {self.config.rootpath}"
-            near = nearest(entry["item"], self.tests)
-            if near:
-                message += f", the most like it are {', '.join(near)}"
-            return {"outcome": "env", "message": message[: limits.MESSAGE_CHARS_MAX], "phase": "setup"}, ""
-        result = {"file": stand.file, "line": stand.line, "phase": "setup"}
+            return stand_in.of_missing(entry["item"], self.tests, self.config.rootpath), ""
+        result = stand_in.of_module(stand)
         if stand.report.skipped:
-            result.update(outcome="skipped", message=stand.skipped)
             return result, ""
-        _, _, message = outcome.crash(stand.report)
-        result.update(outcome="failed", message=f"error while loading: {outcome.first_line(message)}")
         self.stop_if_due(result)
         return result, self.renderer.render([stand.report], "", entry.get("color"))
 
@@ -311,6 +291,7 @@ class Runner:
                     self.journal.keep_good_exit()
         if self.undecided:
             self.tear_down_late(item)
+        self.reports = self.checks.reports_that_count(item, self.reports)
         result = outcome.result_of(item, self.reports, self.places)
         collided = elsewhere.may_have_collided(self.reports) and self.context.slots > 1
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
@@ -322,6 +303,8 @@ class Runner:
         if not has_exited:
             self.checks.judge(entry, item, result, collided, _monotonic() - began)
         doubtful = "doubtful" in result
+        if doubtful:
+            self.checks.keep_failure(self.reports, _monotonic() - began)
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")
             result.pop("expectation", None)

@@ -1,0 +1,127 @@
+"""Keeps the failure of a test that passes its check only because it has written a file, such as a missing snapshot."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pickle
+import stat
+import sys
+import time
+from collections import deque
+from pathlib import PosixPath
+from typing import TYPE_CHECKING, Any
+
+from muster_pytest import gathering, journal, limits
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    import pytest
+
+# Tests replace these.
+_file, _stat, _scan, _getcwd, _clock, _now = open, os.stat, os.scandir, os.getcwd, time.clock_gettime, time.CLOCK_REALTIME
+# The kernel stamps files with a clock that is up to this much behind.
+STAMP_LAG_S = 0.01
+STARTS = frozenset(("subprocess.Popen", "os.system", "os.posix_spawn"))
+QUESTIONS = frozenset(("exists", "isfile", "is_file"))
+# Caches and installed packages.
+IGNORED = frozenset(("__pycache__", ".pytest_cache", ".hypothesis", ".git", ".muster", "site-packages", "node_modules"))
+
+
+def files_below(root: str) -> Iterator[str]:
+    """The nearest ones first, without hidden ones."""
+    folders, left = deque([root]), limits.REPAIR_ENTRIES_MAX
+    while folders and left > 0:
+        # What cannot be listed is not a test's to write either.
+        with contextlib.suppress(OSError), _scan(folders.popleft()) as entries:
+            for entry in (entry for entry in entries if entry.name not in IGNORED and not entry.name.startswith(".")):
+                left -= 1
+                if entry.is_dir(follow_symlinks=False):
+                    folders.append(entry.path)
+                else:
+                    yield entry.path
+
+
+def was_read(path: str) -> bool:
+    """Whether any process has read a file since its last change. True if the file system does not record that."""
+    try:
+        status = _stat(path)
+        return status.st_atime_ns > status.st_mtime_ns or bool(os.statvfs(path).f_flag & os.ST_NOATIME)
+    except OSError:
+        return False
+
+
+def looked_for(item: pytest.Item) -> set[str]:
+    """Paths that a test names, if it asks whether something exists. Python has no event for that question."""
+    function = gathering.unwrap(getattr(getattr(item.parent, "obj", None), getattr(item, "originalname", ""), None))
+    if function is None or QUESTIONS.isdisjoint(function.__code__.co_names):
+        return set()
+    values = (*function.__code__.co_consts, *map(function.__globals__.get, function.__code__.co_names))
+    return {path for value in values if type(value) in (str, PosixPath) for path in (str(value), f"{item.path.parent}/{value}")}
+
+
+class Repairs:
+    """One for each runner. `directory` is shared by the runners of a suite."""
+
+    def __init__(self, config: pytest.Config, directory: str) -> None:
+        self.config, self.directory = config, directory
+        self.roots = tuple({os.path.join(root, "") for root in (config.rootpath, config.invocation_params.dir)})
+        self.has_hook = self.has_child = False
+        # Of the failed attempt, while its test is checked.
+        self.reports: list[dict[str, Any]] = []
+        self.began = self.ended = 0.0
+        # Files that were written during the failed attempt, and that the check has read.
+        self.found: set[str] = set()
+
+    def path(self, position: int) -> str:
+        return f"{self.directory}/{position}.failure"
+
+    def keep(self, position: int, reports: list[pytest.TestReport], seconds: float) -> None:
+        """Takes a failure that will be checked. Its test began so many seconds ago."""
+        now = _clock(_now)
+        stop = max((getattr(report, "stop", now) for report in reports if report.failed), default=now)
+        data = [self.config.hook.pytest_report_to_serializable(config=self.config, report=report) for report in reports]
+        with _file(self.path(position), "wb") as file:
+            # The test may have set the clock of its reports.
+            file.write(journal.encode((now - seconds - STAMP_LAG_S, stop if now - seconds < stop < now else now, data)))
+
+    def watch(self, position: int) -> None:
+        """Call before the check of a test. Its failure may be on another worker, or have died with its process."""
+        with contextlib.suppress(FileNotFoundError, EOFError, pickle.UnpicklingError), _file(self.path(position), "rb") as file:
+            self.began, self.ended, self.reports = pickle.load(file)
+        self.found, self.has_child = set(), False
+        if self.reports and not self.has_hook:
+            # It slows the process down for good, so only checks get it.
+            sys.addaudithook(self.note_event)
+            self.has_hook = True
+
+    def note_event(self, event: str, arguments: tuple[Any, ...]) -> None:
+        if event in STARTS:
+            self.has_child = True
+        elif event == "open" and self.reports and type(arguments[0]) is str and not arguments[2] & (os.O_WRONLY | os.O_TRUNC):
+            with contextlib.suppress(OSError):
+                path = arguments[0] if arguments[0].startswith("/") else f"{_getcwd()}/{arguments[0]}"
+                if path.startswith(self.roots) and IGNORED.isdisjoint(path.split("/")) and self.is_of_failure(path):
+                    self.found.add(path)
+
+    def is_of_failure(self, path: str) -> bool:
+        try:
+            status = _stat(path)
+        except (OSError, ValueError):
+            return False
+        return stat.S_ISREG(status.st_mode) and self.began <= status.st_ctime <= self.ended
+
+    def first_failure(self, item: pytest.Item, has_failed: bool) -> list[pytest.TestReport]:
+        """Call after each test. Returns the reports of the failed attempt, if the pass of its check may come from its files."""
+        reports, self.reports = self.reports, []
+        if has_failed or not reports:
+            return []
+        self.found.update(filter(self.is_of_failure, looked_for(item)))
+        if self.has_child:
+            self.found.update(path for root in self.roots for path in files_below(root) if self.is_of_failure(path) and was_read(path))
+        return [self.config.hook.pytest_report_from_serializable(config=self.config, data=data) for data in reports if self.found]
+
+    def may_be_of_others(self) -> bool:
+        """An earlier test may have written the files at that moment. It would write them again in a new process."""
+        return all(map(self.is_of_failure, self.found))
