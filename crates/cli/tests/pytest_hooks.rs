@@ -166,3 +166,18 @@ fn hook_sees_the_state_of_its_test() {
         assert!(suite.sandbox.path("shot").is_file(), "{conftest}");
     }
 }
+
+/// As in the suite of pyfakefs.
+#[test]
+fn test_sees_the_file_of_a_report_hook() {
+    let conftest = "def pytest_runtest_logreport(report):\n    with open('report.txt', 'w') as file: file.write('x')\n";
+    let tests = "\
+import pathlib, pytest
+@pytest.fixture
+def report(): return pathlib.Path('report.txt')
+def test_a(): pass
+def test_b(report): assert report.exists()
+";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(0).says("2 selected = 2 passed");
+}

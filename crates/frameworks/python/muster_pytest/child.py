@@ -122,7 +122,7 @@ def settle(session, context):
     capture.write_through()
     terminal.silence(config, context.stdio)
     give_directory(config, context)
-    recorders.leave_to_template(config)
+    recorders.leave_to_template(session)
     return show_stacks(config)
 
 

@@ -9,7 +9,6 @@ import dis
 import re
 from collections import Counter, defaultdict
 from itertools import takewhile
-from pathlib import PosixPath
 from types import CodeType, FunctionType
 from typing import Any, NamedTuple
 
@@ -109,9 +108,8 @@ class Coupled:
 
     def look_at(self, item: pytest.Function, info: Any, file: str) -> set[str]:
         """Notes whether the test shares a variable. Returns the fixed files that it or its fixtures write."""
-        # `item.obj` would create an instance of the test's class.
         owner = getattr(item.parent, "obj", None)
-        function = gathering.unwrap(getattr(owner, item.originalname, None))
+        function = gathering.function_of(item)
         if id(owner) not in self.setups:
             setups = filter(None, (gathering.unwrap(getattr(owner, name, None)) for name in SETUPS))
             self.setups[id(owner)] = set().union(*map(self.written_by, setups))
@@ -190,8 +188,7 @@ class Coupled:
         if OPENING.isdisjoint(code.co_names):
             return set()
         if function not in self.written:
-            values = (*code.co_consts, *(function.__globals__.get(name) for name in code.co_names))
-            texts = {str(value) for value in values if type(value) in (str, PosixPath)}
+            texts = stores.texts_of(function)
             writes = not (WRITING.isdisjoint(code.co_names) and MODES.isdisjoint(texts))
             # With two processes, the second backup would be of the first one's changes, and the user's file would be lost.
             writes = writes or (not COPYING.isdisjoint(code.co_names) and any(map(BACKUP.search, texts)))

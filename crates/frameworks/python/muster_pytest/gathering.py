@@ -59,6 +59,11 @@ def own_hooks(plugin: object, names: Iterable[str]) -> list[str]:
     return [name for name in names if is_own(getattr(plugin, name, None))]
 
 
+def function_of(item: pytest.Item) -> FunctionType | None:
+    """`item.obj` would create an instance of the test's class."""
+    return unwrap(getattr(getattr(item.parent, "obj", None), item.originalname, None)) if hasattr(item, "originalname") else None
+
+
 def unwrap(function: object) -> FunctionType | None:
     """The function that somebody wrote; None if there is none. Other objects are not touched: they may be mocks or proxies."""
     for _ in range(WRAPPERS_MAX):

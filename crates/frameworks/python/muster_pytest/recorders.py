@@ -7,14 +7,16 @@ from __future__ import annotations
 
 import dis
 import io
+import os
 from pathlib import PosixPath
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import TYPE_CHECKING
 
-from muster_pytest import gathering, records
+import pytest
+
+from muster_pytest import coupled, gathering, records, stores
 
 if TYPE_CHECKING:
-    import pytest
     from pluggy import HookImpl
 
 # Not the hooks for the start and end of a test: what they do is often needed at that moment.
@@ -59,9 +61,22 @@ def only_records(hook: HookImpl, name: str) -> bool:
     return all(map(is_stateless, imported)) and all(is_same_in_template(values[word]) for word in named)
 
 
-def leave_to_template(config: pytest.Config) -> None:
+def file_names(function: FunctionType | None) -> set[str]:
+    return {os.path.basename(text) for text in stores.texts_of(function) if coupled.FILE_NAME.fullmatch(text)} if function else set()
+
+
+def is_read_by_tests(hook: HookImpl, items: list[pytest.Item]) -> bool:
+    """Whether a test, or a fixture for one test, names a file that the hook names."""
+    names = file_names(gathering.unwrap(hook.function))
+    tests = [item for item in items if names and isinstance(item, pytest.Function)]
+    fixtures = {each[-1] for test in tests for each in test._fixtureinfo.name2fixturedefs.values()}
+    functions = {*map(gathering.function_of, tests), *(gathering.unwrap(each.func) for each in fixtures if each.scope == "function")}
+    return any(names & file_names(function) for function in functions)
+
+
+def leave_to_template(session: pytest.Session) -> None:
     """Call in a runner."""
     for name in HOOKS:
-        for hook in getattr(config.hook, name).get_hookimpls():
-            if only_records(hook, name):
+        for hook in getattr(session.config.hook, name).get_hookimpls():
+            if only_records(hook, name) and not is_read_by_tests(hook, session.items):
                 hook.function = lambda *_: None

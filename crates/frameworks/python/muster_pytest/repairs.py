@@ -9,10 +9,9 @@ import stat
 import sys
 import time
 from collections import deque
-from pathlib import PosixPath
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import gathering, journal, limits
+from muster_pytest import gathering, journal, limits, stores
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -54,11 +53,10 @@ def was_read(path: str) -> bool:
 
 def looked_for(item: pytest.Item) -> set[str]:
     """Paths that a test names, if it asks whether something exists. Python has no event for that question."""
-    function = gathering.unwrap(getattr(getattr(item.parent, "obj", None), getattr(item, "originalname", ""), None))
+    function = gathering.function_of(item)
     if function is None or QUESTIONS.isdisjoint(function.__code__.co_names):
         return set()
-    values = (*function.__code__.co_consts, *map(function.__globals__.get, function.__code__.co_names))
-    return {path for value in values if type(value) in (str, PosixPath) for path in (str(value), f"{item.path.parent}/{value}")}
+    return {path for text in stores.texts_of(function) for path in (text, f"{item.path.parent}/{text}")}
 
 
 class Repairs:

@@ -41,6 +41,12 @@ def words_of(code: CodeType) -> set[str]:
     return {*code.co_names, *(text for text in code.co_consts if type(text) is str)}
 
 
+def texts_of(function: FunctionType) -> set[str]:
+    """The texts and paths in a function, and in the globals that it names."""
+    values = (*function.__code__.co_consts, *map(function.__globals__.get, function.__code__.co_names))
+    return {str(value) for value in values if type(value) in (str, PosixPath)}
+
+
 def arguments_of(code: CodeType) -> set[str]:
     return set(code.co_varnames[: code.co_argcount]) - {"self"}
 
