@@ -62,9 +62,9 @@ class Checks:
         self.is_repaired = bool(first)
         return first or reports
 
-    def keep_failure(self, reports: list[pytest.TestReport], seconds: float) -> None:
+    def keep_failure(self, reports: list[pytest.TestReport], seconds: float, collided: bool) -> None:
         if self.context.directory and not self.is_repaired and any(report.failed for report in reports):
-            self.repairs.keep(self.sequence.last, reports, seconds)
+            self.repairs.keep(self.sequence.last, reports, seconds, collided)
 
     def note_end(self, entry: Entry, result: Result, seconds: float, start_s: float) -> None:
         self.sequence.took(entry["item"], seconds)
@@ -137,7 +137,7 @@ class WholeChecks(Checks):
             if not all(isinstance(self.tests[each], Stand) for each in lacking):
                 result["doubtful"] = True
 
-    def keep_failure(self, reports: list[pytest.TestReport], seconds: float) -> None:
+    def keep_failure(self, reports: list[pytest.TestReport], seconds: float, collided: bool) -> None:
         """The next session gives its own reports to the plugins, so no others can count."""
 
     def note_pass(self, entry: Entry, item: pytest.Item) -> None:

@@ -69,25 +69,26 @@ class Repairs:
         # Of the failed attempt, while its test is checked.
         self.reports: list[dict[str, Any]] = []
         self.began = self.ended = 0.0
+        self.collided = False
         # Files that were written during the failed attempt, and that the check has read.
         self.found: set[str] = set()
 
     def path(self, position: int) -> str:
         return f"{self.directory}/{position}.failure"
 
-    def keep(self, position: int, reports: list[pytest.TestReport], seconds: float) -> None:
+    def keep(self, position: int, reports: list[pytest.TestReport], seconds: float, collided: bool) -> None:
         """Takes a failure that will be checked. Its test began so many seconds ago."""
         now = _clock(_now)
         stop = max((getattr(report, "stop", now) for report in reports if report.failed), default=now)
         data = [self.config.hook.pytest_report_to_serializable(config=self.config, report=report) for report in reports]
         with _file(self.path(position), "wb") as file:
             # The test may have set the clock of its reports.
-            file.write(journal.encode((now - seconds - STAMP_LAG_S, stop if now - seconds < stop < now else now, data)))
+            file.write(journal.encode((now - seconds - STAMP_LAG_S, stop if now - seconds < stop < now else now, collided, data)))
 
     def watch(self, position: int) -> None:
         """Call before the check of a test. Its failure may be on another worker, or have died with its process."""
         with contextlib.suppress(FileNotFoundError, EOFError, pickle.UnpicklingError), _file(self.path(position), "rb") as file:
-            self.began, self.ended, self.reports = pickle.load(file)
+            self.began, self.ended, self.collided, self.reports = pickle.load(file)
         self.found, self.has_child = set(), False
         if self.reports and not self.has_hook:
             # It slows the process down for good, so only checks get it.
@@ -115,7 +116,9 @@ class Repairs:
         reports, self.reports = self.reports, []
         if has_failed or not reports:
             return []
-        self.found.update(filter(self.is_of_failure, looked_for(item)))
+        # A sign of a collision is stronger evidence than a name in the test.
+        if not self.collided:
+            self.found.update(filter(self.is_of_failure, looked_for(item)))
         if self.has_child:
             self.found.update(path for root in self.roots for path in files_below(root) if self.is_of_failure(path) and was_read(path))
         return [self.config.hook.pytest_report_from_serializable(config=self.config, data=data) for data in reports if self.found]

@@ -304,7 +304,7 @@ class Runner:
             self.checks.judge(entry, item, result, collided, _monotonic() - began)
         doubtful = "doubtful" in result
         if doubtful:
-            self.checks.keep_failure(self.reports, _monotonic() - began)
+            self.checks.keep_failure(self.reports, _monotonic() - began, collided)
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")
             result.pop("expectation", None)
