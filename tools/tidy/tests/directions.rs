@@ -71,7 +71,9 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
 fn crates_depend_only_along_arrows() {
     let all = dependencies();
     let ours: BTreeSet<_> = all.keys().cloned().collect();
-    let listed: BTreeSet<_> = ARROWS.iter().map(|(name, _)| format!("muster-{name}")).collect();
+    let mut listed: BTreeSet<_> = ARROWS.iter().map(|(name, _)| format!("muster-{name}")).collect();
+    // A patch must have the name of the library that it replaces.
+    listed.insert("base2histogram".to_owned());
     assert_eq!(ours, listed, "every crate has its line in ARROWS");
     for (name, may) in ARROWS {
         let may: BTreeSet<_> = may.iter().map(|other| format!("muster-{other}")).collect();
