@@ -83,6 +83,10 @@ async fn majority_breaking_removal_refused() {
     let net = Net::new();
     let mut nodes = three(&net, dir.path()).await;
     let first = leader(&nodes).await;
+    // Otherwise its first answer may arrive after the node has counted as silent.
+    while nodes[leader(&nodes).await].raft.members().iter().any(|member| member.heard_ms.is_none()) {
+        tokio::task::yield_now().await;
+    }
     let down = nodes.remove((first + 1) % 3);
     let down_name = down.name.clone();
     down.stop().await;
