@@ -46,7 +46,7 @@ run: tests may have changed either.
     checks.py       which failures are checked
     repairs.py      ... and which count although the check has passed
     sequence.py     whether tests ran in the order of the listing
-    durations.py    ... and how long the earlier ones take
+    scoreboard.py   ... and what all runners know of each test
     sample.py       ... and which of them run again if they are slow
     traces.py       ... such as those that have prepared something
     workdir.py      tests that leave the working directory changed

@@ -46,13 +46,13 @@ class Checks:
             return
         # If nothing can be written there, the results say that their output is lost.
         with contextlib.suppress(OSError):
-            descriptor = self.sequence.durations.share(os.path.dirname(entry["output"]))
+            descriptor = self.sequence.board.share(os.path.dirname(entry["output"]))
             plugin: Any = self.config.pluginmanager.get_plugin("muster")
             plugin.watch.opened.note_own(descriptor)
 
     def note_start(self, entry: Entry, start_s: float) -> None:
         self.sequence.add(entry["item"])
-        self.sequence.durations.groups[self.sequence.last] = entry.get("whole_group", 0)
+        self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.traces.begin(start_s)
         if entry.get("in_order") and not entry.get("confirms") and self.context.directory:
             self.repairs.watch(self.sequence.last)
@@ -70,7 +70,7 @@ class Checks:
         self.sequence.took(entry["item"], seconds)
         self.start_s = start_s
         if self.traces.are_left(start_s, has_failed=result["outcome"] == "failed"):
-            self.sequence.durations.traces[self.sequence.last] = 1
+            self.sequence.board.traces[self.sequence.last] = 1
 
     def judge(self, entry: Entry, item: pytest.Item, result: Result, collided: bool, seconds: float) -> None:
         """Marks a failure whose test is to run once more, behind those that are listed before it."""
@@ -128,7 +128,7 @@ class WholeChecks(Checks):
 
     def begin(self, entry: Entry) -> None:
         super().begin(entry)
-        is_resumed = not self.context.only_worker or any(self.sequence.durations.seconds)
+        is_resumed = not self.context.only_worker or any(self.sequence.board.seconds)
         self.may_doubt = is_resumed and not entry.get("in_order")
 
     def judge(self, entry: Entry, item: pytest.Item, result: Result, collided: bool, seconds: float) -> None:

@@ -15,18 +15,18 @@ from muster_pytest import limits
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from muster_pytest.durations import Durations
+    from muster_pytest.scoreboard import Scoreboard
 
 
 class Sample:
     """All arguments and results are positions in the listing."""
 
-    def __init__(self, durations: Durations) -> None:
-        self.durations = durations
+    def __init__(self, board: Scoreboard) -> None:
+        self.board = board
 
     def reserve(self, needed: list[int], company: list[int], start_s: float) -> bool:
         """Plans a check that must run the `needed` tests, in a process that takes `start_s` to start. False if that is too slow."""
-        shared = self.durations
+        shared = self.board
         planned = {*compress(range(len(shared.planned)), shared.planned), *needed}
         if start_s + shared.estimate(planned) > limits.SAMPLE_FILES_S or shared.estimate(company) > limits.SAMPLE_SLOT_S:
             return False
@@ -37,7 +37,7 @@ class Sample:
 
     def before(self, end: int, firsts: set[int]) -> Iterable[int]:
         """The quickest of the tests with traces, of the `firsts` of their files, and of the rest. No whole group is divided."""
-        shared = self.durations
+        shared = self.board
         units: dict[int, list[int]] = defaultdict(list)
         for position in filter(shared.has_ended, range(end)):
             units[-shared.groups[position] or position].append(position)
@@ -56,4 +56,4 @@ class Sample:
             timed = rest
 
     def company_before(self, end: int) -> Iterable[int]:
-        return compress(range(end), self.durations.company)
+        return compress(range(end), self.board.company)

@@ -12,8 +12,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from muster_pytest import limits
-from muster_pytest.durations import Durations
 from muster_pytest.sample import Sample
+from muster_pytest.scoreboard import Scoreboard
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -32,8 +32,8 @@ class Sequence:
         self.names = list(tests)
         self.positions = {name: position for position, name in enumerate(tests)}
         self.only_worker = only_worker
-        self.durations = Durations(len(tests))
-        self.sample = Sample(self.durations)
+        self.board = Scoreboard(len(tests))
+        self.sample = Sample(self.board)
         self.slots = slots
         # Files whose failures are too slow for a sample. Asking again for each would take quadratic time.
         self.unsampled: set[str] = set()
@@ -61,7 +61,7 @@ class Sequence:
             file = file_of(name)
             self.ran_by_file[file] = self.ran_by_file.get(file, 0) + 1
             self.highest = max(self.highest, self.last)
-        return self.durations.begin(self.last)
+        return self.board.begin(self.last)
 
     def ordered(self) -> str:
         """Whether all earlier tests of the `suite`, or of the `file`, have run here before the last one."""
@@ -76,29 +76,29 @@ class Sequence:
         return self.ran_by_file[file] > bisect_left(self.files[file], position)
 
     def took(self, name: str, seconds: float) -> None:
-        self.durations.note(self.positions[name], seconds)
+        self.board.note(self.positions[name], seconds)
 
     def restore(self, name: str, seconds: float) -> None:
         """A repeated test has ended. It does not become a part of the run by that."""
-        self.durations.seconds[self.positions[name]] = seconds
+        self.board.seconds[self.positions[name]] = seconds
 
     def can_repeat_all(self, name: str, estimate: bool = False) -> bool:
-        return self.only_worker and self.durations.is_quick_before(self.positions[name], estimate)
+        return self.only_worker and self.board.is_quick_before(self.positions[name], estimate)
 
     def plan_sample(self, name: str, start_s: float) -> bool:
         """Whether there is time to check the last test behind a sample."""
-        file, end, groups = file_of(name), self.positions[name], self.durations.groups
+        file, end, groups = file_of(name), self.positions[name], self.board.groups
         if not self.only_worker or file in self.unsampled or end > limits.EARLIER_TESTS_MAX:
             return False
         needed = self.files[file][: bisect_left(self.files[file], end) + 1]
         needed += [position for position in range(end) if groups[position] == groups[end]] if groups[end] else []
         company = [position for position in map(self.positions.__getitem__, self.ran) if position < end]
-        if self.durations.estimate(range(end)) > limits.SAMPLE_SLOT_S * self.slots or not self.sample.reserve(needed, company, start_s):
+        if self.board.estimate(range(end)) > limits.SAMPLE_SLOT_S * self.slots or not self.sample.reserve(needed, company, start_s):
             self.unsampled.add(file)
         return file not in self.unsampled
 
     def is_sampled(self, name: str) -> bool:
-        return bool(self.durations.planned[self.positions[name]])
+        return bool(self.board.planned[self.positions[name]])
 
     def lacks_company(self, name: str) -> bool:
         company = self.sample.company_before(self.positions[name])
@@ -117,12 +117,12 @@ class Sequence:
             missing.update(positions[bisect_left(positions, begin) : bisect_left(positions, end)])
         if self.can_repeat_all(name):
             # The others are not part of this run.
-            missing.update(filter(self.durations.has_ended, range(begin, end)))
+            missing.update(filter(self.board.has_ended, range(begin, end)))
         elif self.is_sampled(name) and len(missing) < end - begin:
             chosen = [*self.sample.before(end, {positions[0] for positions in self.files.values()})]
             chosen += self.sample.company_before(end) if wide else ()
             missing.update(position for position in chosen if position >= begin)
-        return [self.names[position] for position in sorted(missing) if not self.durations.may_crash(position)]
+        return [self.names[position] for position in sorted(missing) if not self.board.may_crash(position)]
 
     def is_in_order(self) -> bool:
         """Whether the last test ran behind all earlier tests, and no others."""

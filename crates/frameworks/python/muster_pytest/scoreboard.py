@@ -20,7 +20,7 @@ TEST_BYTES = 11
 RUNNING = -1.0
 
 
-class Durations:
+class Scoreboard:
     def __init__(self, count: int) -> None:
         self.count = count
         self.divide(memoryview(bytearray(TEST_BYTES * count)))
