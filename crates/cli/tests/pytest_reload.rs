@@ -104,6 +104,26 @@ fn resumed_run_repeats_what_a_test_needs() {
     }
 }
 
+/// With two slots the failures come before the kill, and wait for their check. With one they come after it.
+#[test]
+fn resumed_run_keeps_failures_that_would_not_recur() {
+    let tests = "\
+import os, shop
+def test_spoils(): shop.add('x')
+def test_spoiled(): assert not shop.has('x')
+def test_snapshot(): assert os.path.exists('golden') or open('golden', 'w').close()
+def test_last(): os.makedirs('reached', exist_ok=True)
+";
+    for slots in ["1", "2"] {
+        let Some(suite) = Suite::new(&[SHOP, ("test_a.py", WAITS), ("test_b.py", tests)]) else { return };
+        let muster = run_to_the_gate(&suite, &["--slots", slots, "--group-by", "file"]);
+        until(|| slots == "1" || suite.sandbox.path("reached").exists(), || muster.stdout());
+        muster.kill();
+        suite.sandbox.run("attach last").exits(1);
+        assert_eq!(failed(&suite), ["test_b.py::test_snapshot", "test_b.py::test_spoiled"], "--slots {slots}");
+    }
+}
+
 #[test]
 fn new_process_repeats_what_a_test_needs() {
     for slots in ["1", "2"] {

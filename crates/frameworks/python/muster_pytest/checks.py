@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import journal, limits, reordered
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 # A test as the keeper gives it, and its result as the keeper gets it.
 Entry = dict[str, Any]
 Result = dict[str, Any]
+UNFINISHED = {"outcome": "failed", "message": "it failed once, and its check was not finished", "doubtful": True, "shares_check": True}
 
 
 class Checks:
@@ -47,14 +49,23 @@ class Checks:
         # If nothing can be written there, the results say that their output is lost.
         with contextlib.suppress(OSError):
             descriptor = self.sequence.board.share(os.path.dirname(entry["output"]))
+            self.repairs.directory = os.path.dirname(entry["output"])
             plugin: Any = self.config.pluginmanager.get_plugin("muster")
             plugin.watch.opened.note_own(descriptor)
+
+    def is_forgotten(self, entry: Entry) -> bool:
+        """Whether the test has failed before a kill, and now comes without its check."""
+        return not entry.get("in_order") and bool(self.sequence.board.doubted[self.sequence.positions[entry["item"]]])
+
+    def reminder(self) -> Result:
+        """Asks for the check without running the test, which could overwrite the files of its failure."""
+        return {**UNFINISHED, "may_stop": bool(self.context.failures_max)}
 
     def note_start(self, entry: Entry, start_s: float) -> None:
         self.sequence.add(entry["item"])
         self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.traces.begin(start_s)
-        if entry.get("in_order") and not entry.get("confirms") and self.context.directory:
+        if self.sequence.board.doubted[self.sequence.last]:
             self.repairs.watch(self.sequence.last)
 
     def reports_that_count(self, item: pytest.Item, reports: list[pytest.TestReport]) -> list[pytest.TestReport]:
@@ -62,9 +73,23 @@ class Checks:
         self.is_repaired = bool(first)
         return first or reports
 
-    def keep_failure(self, reports: list[pytest.TestReport], seconds: float, collided: bool) -> None:
-        if self.context.directory and not self.is_repaired and any(report.failed for report in reports):
-            self.repairs.keep(self.sequence.last, reports, seconds, collided)
+    def record(self, result: Result, reports: list[pytest.TestReport], seconds: float, collided: bool) -> None:
+        """Keeps a failure until its check. Without that record a check could pass wrongly, so the failure then counts."""
+        position, doubted = self.sequence.last, self.sequence.board.doubted
+        problem, self.repairs.problem = self.repairs.problem, ""
+        if "doubtful" not in result:
+            if doubted[position]:
+                doubted[position] = 0
+                self.repairs.forget(position)
+            if problem and result["outcome"] != "failed":
+                result.update(outcome="failed", message=problem, phase="call")
+        elif self.repairs.directory and not self.is_repaired and any(report.failed for report in reports):
+            try:
+                self.repairs.keep(position, reports, seconds, collided)
+            except OSError as error:
+                sys.stderr.write(f"muster: cannot save this failure, so it is not checked in pytest's order: {error}\n")
+                del result["doubtful"]
+            doubted[position] = "doubtful" in result
 
     def note_end(self, entry: Entry, result: Result, seconds: float, start_s: float) -> None:
         self.sequence.took(entry["item"], seconds)
@@ -77,8 +102,7 @@ class Checks:
         name = entry["item"]
         if result["outcome"] != "failed":
             if entry.get("in_order") and not (entry.get("wide") or entry.get("confirms")) and self.sequence.lacks_company(name):
-                result.update(outcome="failed", message="it failed once, and its check was not finished")
-                result.update(doubtful=True, shares_check=True, widens=True)
+                result.update(UNFINISHED, widens=True)
             return
         if self.is_repaired:
             if entry.get("catches_up") and self.repairs.may_be_of_others():
@@ -137,8 +161,8 @@ class WholeChecks(Checks):
             if not all(isinstance(self.tests[each], Stand) for each in lacking):
                 result["doubtful"] = True
 
-    def keep_failure(self, reports: list[pytest.TestReport], seconds: float, collided: bool) -> None:
-        """The next session gives its own reports to the plugins, so no others can count."""
+    def is_forgotten(self, entry: Entry) -> bool:
+        return self.may_doubt and super().is_forgotten(entry)
 
     def note_pass(self, entry: Entry, item: pytest.Item) -> None:
         """The order was not the cause."""

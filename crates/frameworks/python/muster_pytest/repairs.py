@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     import pytest
 
 # Tests replace these.
-_file, _stat, _scan, _getcwd, _clock, _now = open, os.stat, os.scandir, os.getcwd, time.clock_gettime, time.CLOCK_REALTIME
+_file, _stat, _scan, _unlink, _getcwd = open, os.stat, os.scandir, os.unlink, os.getcwd
+_clock, _now = time.clock_gettime, time.CLOCK_REALTIME
 # The kernel stamps files with a clock that is up to this much behind.
 STAMP_LAG_S = 0.01
 STARTS = frozenset(("subprocess.Popen", "os.system", "os.posix_spawn"))
@@ -40,6 +41,8 @@ def files_below(root: str) -> Iterator[str]:
                     folders.append(entry.path)
                 else:
                     yield entry.path
+    if folders:
+        sys.stderr.write(f"muster: searched only {limits.REPAIR_ENTRIES_MAX} files for those that the failed attempt has written\n")
 
 
 def was_read(path: str) -> bool:
@@ -60,7 +63,7 @@ def looked_for(item: pytest.Item) -> set[str]:
 
 
 class Repairs:
-    """One for each runner. `directory` is shared by the runners of a suite."""
+    """One for each runner. `directory` is shared by the runners of a run."""
 
     def __init__(self, config: pytest.Config, directory: str) -> None:
         self.config, self.directory = config, directory
@@ -70,6 +73,8 @@ class Repairs:
         self.reports: list[dict[str, Any]] = []
         self.began = self.ended = 0.0
         self.collided = False
+        # Why the pass of the check cannot be trusted.
+        self.problem = ""
         # Files that were written during the failed attempt, and that the check has read.
         self.found: set[str] = set()
 
@@ -85,10 +90,18 @@ class Repairs:
             # The test may have set the clock of its reports.
             file.write(journal.encode((now - seconds - STAMP_LAG_S, stop if now - seconds < stop < now else now, collided, data)))
 
+    def forget(self, position: int) -> None:
+        # What stays is removed with the output of the run.
+        with contextlib.suppress(OSError):
+            _unlink(self.path(position))
+
     def watch(self, position: int) -> None:
-        """Call before the check of a test. Its failure may be on another worker, or have died with its process."""
-        with contextlib.suppress(FileNotFoundError, EOFError, pickle.UnpicklingError), _file(self.path(position), "rb") as file:
-            self.began, self.ended, self.collided, self.reports = pickle.load(file)
+        """Call before the check of a test whose failure was kept."""
+        try:
+            with _file(self.path(position), "rb") as file:
+                self.began, self.ended, self.collided, self.reports = pickle.load(file)
+        except Exception as error:  # Damaged data can raise anything.
+            self.problem = f"it failed before its check, and muster cannot read that failure: {error}"
         self.found, self.has_child = set(), False
         if self.reports and not self.has_hook:
             # It slows the process down for good, so only checks get it.

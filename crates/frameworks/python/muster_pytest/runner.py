@@ -275,6 +275,8 @@ class Runner:
         return result, self.renderer.render([stand.report], "", entry.get("color"))
 
     def execute(self, entry, item):
+        if self.checks.is_forgotten(entry):
+            return self.checks.reminder(), ""
         note, has_exited = "", False
         self.checks.note_start(entry, self.setups.seconds)
         self.tear_down_before(item)
@@ -302,15 +304,13 @@ class Runner:
         self.checks.note_end(entry, result, _monotonic() - began, self.setups.seconds)
         if not has_exited:
             self.checks.judge(entry, item, result, collided, _monotonic() - began)
-        doubtful = "doubtful" in result
-        if doubtful:
-            self.checks.keep_failure(self.reports, _monotonic() - began, collided)
+        self.checks.record(result, self.reports, _monotonic() - began, collided)
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")
             result.pop("expectation", None)
         self.stop_if_due(result)
         text = self.renderer.render(self.reports, note, entry.get("color"))
-        if not doubtful:
+        if "doubtful" not in result:
             self.journal.keep(item, self.reports)
         if result["outcome"] == "passed":
             self.checks.note_pass(entry, item)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 # Of all columns.
-TEST_BYTES = 11
+TEST_BYTES = 12
 # Stays if the test ends its process.
 RUNNING = -1.0
 
@@ -33,7 +33,9 @@ class Scoreboard:
         # The number of its group if that stays whole, else 0.
         self.groups = memory[4 * count : 8 * count].cast("I")
         # It has left traces; a check with a sample must run it; it ran before such a failure in the same process.
-        self.traces, self.planned, self.company = (memory[at * count : (at + 1) * count] for at in range(8, TEST_BYTES))
+        self.traces, self.planned, self.company = (memory[at * count : (at + 1) * count] for at in range(8, 11))
+        # Its failure waits for a check. A keeper that is killed forgets this.
+        self.doubted = memory[11 * count :]
 
     def share(self, directory: str) -> int:
         """Returns the descriptor that stays open."""

@@ -19,7 +19,7 @@ def check(suite, keeper):
         os.utime(folder / "data/golden", (1, 1))
         name = keeper.load(env=LOCAL)[1]
         assert keeper.fork(1, 2).run(name)[0]["doubtful"]
-        return lambda **more: keeper.fork(0, 2).run(name, in_order=True, **more)[0]
+        return lambda **more: keeper.fork(0, 2).run(name, **{"in_order": True, **more})[0]
 
     return fail
 
@@ -64,3 +64,32 @@ def test_a_file_that_no_program_has_read_is_no_repair(check, tmp_path):
 )
 def test_other_files_do_not_undo_a_pass(check, body):
     assert check(f"{body}; sys.shop", first="sys.shop = 1")()["outcome"] == "passed"
+
+
+def test_a_check_is_made_up_for_if_the_keeper_has_forgotten_it(check):
+    again = check(ONCE)
+    assert again(in_order=False)["doubtful"]
+    assert "stale" in again()["message"]
+
+
+def test_a_retry_does_not_get_the_first_failure(check):
+    again = check(ONCE)
+    assert [again(in_order=in_order)["outcome"] for in_order in (True, False, True)] == ["failed", "passed", "passed"]
+
+
+@pytest.mark.parametrize("left", [b"", b"\x80\x05rubbish"])
+def test_a_damaged_record_is_no_pass(check, keeper, left):
+    again = check(ONCE)
+    (keeper.home / "1.failure").write_bytes(left)
+    result = again()
+    assert result["outcome"] == "failed" and "cannot read" in result["message"]
+
+
+def test_a_failure_is_final_on_a_full_disk(suite, keeper):
+    suite(test_a="def test_0(): pass\ndef test_1(): assert 0, 'stale'")
+    name = keeper.load(env=LOCAL)[1]
+    (keeper.home / "1.failure").symlink_to("/dev/full")
+    runner = keeper.fork(1, 2)
+    [result] = runner.run(name)
+    assert "stale" in result["message"] and "doubtful" not in result
+    assert "No space left" in runner.stdio_text()

@@ -262,9 +262,9 @@ def test_slow_earlier_files_are_not_repeated(suite, keeper):
 def test_a_failure_from_outside_is_checked_even_in_order(suite, keeper):
     suite(test_a="import sqlite3\ndef test_0(): open('gone')\ndef test_1(): sqlite3.connect(':memory:').execute('drop table t')")
     names = keeper.load("--maxfail=5", env={"MUSTER_FAILURES_MAX": "0"})
+    assert "doubtful" not in keeper.fork(0, 1).run(names[0])[0]
     results = keeper.fork(0, 2).run(*names)
     assert [(result["doubtful"], result["shares_check"], result["may_stop"]) for result in results] == [(True, True, True)] * 2
-    assert "doubtful" not in keeper.fork(0, 1).run(names[0])[0]
 
 
 def test_watching_for_overwrites_survives_a_replaced_open(suite, keeper):
