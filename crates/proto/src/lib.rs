@@ -22,6 +22,9 @@ pub mod v1 {
     include!(concat!(env!("OUT_DIR"), "/muster.v1.rs"));
 }
 
+/// Property of a test that did not fail: the offset from which its output is printed. Reports leave it out.
+pub const SHOWN_FROM: &str = "muster.shown_from";
+
 /// Metadata key of a refusal: the milliseconds after which the caller should retry. The name comes from gRPC.
 pub const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 /// Metadata key of a refusal that may not occur on another node, or on the same node a moment later.

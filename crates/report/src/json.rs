@@ -310,7 +310,12 @@ impl From<&TestDetail> for DetailJson {
                 Expectation::Xfailed => Some("xfailed"),
                 Expectation::Xpassed => Some("xpassed"),
             },
-            properties: detail.properties.iter().map(|own| (own.key.clone(), own.value.clone())).collect(),
+            properties: detail
+                .properties
+                .iter()
+                .filter(|own| own.key != muster_proto::SHOWN_FROM)
+                .map(|own| (own.key.clone(), own.value.clone()))
+                .collect(),
         }
     }
 }

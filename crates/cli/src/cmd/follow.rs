@@ -346,8 +346,8 @@ impl<'a> Follow<'a> {
     /// Shows the output of a test that did not fail, if the user asked for it. If the output is too large or not
     /// available, shows how to read it.
     async fn show_output_of_passed(&mut self, row: &TaskRow) {
-        let bytes = outputs::bytes_of_passed(row);
-        if bytes == 0 || !self.shown.passed {
+        let (bytes, from) = (outputs::bytes_of_passed(row), outputs::shown_from(row));
+        if bytes == 0 || !(self.shown.passed || from.is_some()) {
             return;
         }
         let wanted = outputs::wanted_of_passed(&self.run_id, row, PASSED_OUTPUT_BYTES_MAX);
@@ -356,11 +356,15 @@ impl<'a> Follow<'a> {
             _ => None,
         };
         let reports = &mut self.reporting.reports;
-        match output {
-            Some(output) => reports.tell(Event::Printed(&output)),
-            None => {
+        let name = sanitise::line(&row.name);
+        match (output, from) {
+            (Some(output), None) => reports.tell(Event::Printed(&output)),
+            (Some(output), Some(from)) => {
+                let heading = format!("output of {name}:\n");
+                reports.tell(Event::Printed(&[heading.as_bytes(), output.get(from..).unwrap_or(&output)].concat()));
+            }
+            (None, _) => {
                 let logs = self.context.hints(&self.run_id).logs(row.index);
-                let name = sanitise::line(&row.name);
                 reports.tell(Event::Say(&format!("[{bytes} bytes that {name} printed are not shown · {logs}]")));
             }
         }

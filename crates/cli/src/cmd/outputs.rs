@@ -39,10 +39,19 @@ impl Shown {
     }
 }
 
+fn property<'a>(row: &'a TaskRow, key: &str) -> Option<&'a str> {
+    let detail = row.attempts.last()?.report.as_ref()?.detail.as_ref()?;
+    Some(&detail.properties.iter().find(|property| property.key == key)?.value)
+}
+
+/// Returns the offset from which the framework would have printed the output of this test, if its runner says so.
+pub(super) fn shown_from(row: &TaskRow) -> Option<usize> {
+    property(row, muster_proto::SHOWN_FROM)?.parse().ok()
+}
+
 /// Returns the code coverage of a program's tests, which the last of these tests reports.
 pub(super) fn covered(row: &TaskRow) -> Option<&str> {
-    let detail = row.attempts.last()?.report.as_ref()?.detail.as_ref()?;
-    Some(&detail.properties.iter().find(|property| property.key == COVERAGE)?.value)
+    property(row, COVERAGE)
 }
 
 /// Returns the same as a line for people.

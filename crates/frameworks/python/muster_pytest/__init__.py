@@ -45,6 +45,8 @@ run: tests may have changed either.
     whole.py        executes all tests in the process that has loaded them
     checks.py       which failures are checked
     repairs.py      ... and which count although the check has passed
+    repeater.py     runs the earlier tests for a check
+    attempts.py     ... without recording them again
     sequence.py     whether tests ran in the order of the listing
     scoreboard.py   ... and what all runners know of each test
     sample.py       ... and which of them run again if they are slow
@@ -60,6 +62,8 @@ run: tests may have changed either.
     outcome.py      from pytest's reports to one result
     stand_in.py     ... and results without a test
     output.py       what a person should read of a test
+    shown.py        ... even if it has passed
+    ci_lines.py     ... and what a CI server should read
 
     journal.py      what runners leave to the template
     beside.py       ... of what plugins keep beside a report

@@ -1,5 +1,8 @@
 """Plugins that run a test again when it has failed, within one execution of muster's."""
 
+from __future__ import annotations
+
+import io
 import sys
 
 import pytest
@@ -7,6 +10,7 @@ import pytest
 PLUGINS = ("rerunfailures", "pytest_rerunfailures", "flaky", "flaky.flaky_pytest_plugin")
 # True if pytest-rerunfailures starts a server for the workers of pytest-xdist.
 HAS_SERVER = "HAS_PYTEST_HANDLECRASHITEM"
+RETRY_REPORT = "muster_retry_report"
 
 
 class Attempts:
@@ -25,6 +29,22 @@ class Attempts:
 def watch(config, runner):
     if any(config.pluginmanager.hasplugin(name) for name in PLUGINS):
         config.pluginmanager.register(Attempts(runner), "muster_attempts")
+
+
+def retry_report() -> io.StringIO | None:
+    """Where pytest-retry notes attempts for its summary. It connects workers to their controller only with `-n`."""
+    manager = getattr(sys.modules.get("pytest_retry.retry_plugin"), "retry_manager", None)
+    return getattr(getattr(manager, "reporter", None), "stream", None)
+
+
+def leave_report(workeroutput: dict[str, object]) -> None:
+    if stream := retry_report():
+        workeroutput[RETRY_REPORT] = stream.getvalue()
+
+
+def take_report(workeroutput: dict[str, object]) -> None:
+    if stream := retry_report():
+        stream.write(workeroutput.get(RETRY_REPORT, ""))
 
 
 class ServerOff:

@@ -7,7 +7,7 @@ import signal
 import sys
 import weakref
 
-from muster_pytest import anew, capture, environment, measure, opened, processes, recorders, terminal, wire
+from muster_pytest import anew, capture, ci_lines, environment, measure, opened, processes, recorders, terminal, wire
 
 _getsignal = signal.getsignal
 
@@ -123,6 +123,7 @@ def settle(session, context):
     terminal.silence(config, context.stdio)
     give_directory(config, context)
     recorders.leave_to_template(session)
+    ci_lines.leave_to_template(config)
     return show_stacks(config)
 
 

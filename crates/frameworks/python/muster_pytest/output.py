@@ -1,5 +1,6 @@
 """What a person should read of a test: pytest's own words for what went wrong, and what the test printed."""
 
+import contextlib
 import io
 import os
 
@@ -8,7 +9,7 @@ from _pytest._io import TerminalWriter
 from muster_pytest import limits, outcome
 
 _open, _write, _close, _fchmod = os.open, os.write, os.close, os.fchmod
-_stat = os.stat
+_stat, _truncate, _file = os.stat, os.truncate, open
 _flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC
 
 
@@ -101,3 +102,16 @@ class Stdio:
             return _stat(self.path).st_size if self.path else 0
         except OSError:
             return 0
+
+    def read_from(self, offset: int) -> bytes:
+        if self.size() <= offset:
+            return b""
+        with _file(self.path, "rb") as file:
+            file.seek(offset)
+            return file.read()
+
+    def truncate(self, size: int) -> None:
+        # A test may have given up its rights. Then the output stays, and is shown with the next test.
+        with contextlib.suppress(PermissionError):
+            if self.size() > size:
+                _truncate(self.path, size)

@@ -352,6 +352,7 @@ class Plugin:
         yield
         if self.runner is not None and not self.whole:
             session.config.workeroutput["exitstatus"] = int(session.exitstatus)
+            again.leave_report(session.config.workeroutput)
             self.runner.journal.keep_workeroutput(session.config.workeroutput)
 
     def pytest_keyboard_interrupt(self, excinfo):

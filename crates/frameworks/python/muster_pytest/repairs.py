@@ -100,7 +100,7 @@ class Repairs:
         try:
             with _file(self.path(position), "rb") as file:
                 self.began, self.ended, self.collided, self.reports = pickle.load(file)
-        except Exception as error:  # Damaged data can raise anything.
+        except Exception as error:  # noqa: BLE001 - damaged data can raise anything.
             self.problem = f"it failed before its check, and muster cannot read that failure: {error}"
         self.found, self.has_child = set(), False
         if self.reports and not self.has_hook:

@@ -16,7 +16,16 @@ from typing import IO, TYPE_CHECKING, Any
 
 import pytest
 
-from muster_pytest import beside, child, garbage, journal, processes, reordered, workdir
+from muster_pytest import (
+    again,
+    beside,
+    child,
+    garbage,
+    journal,
+    processes,
+    reordered,
+    workdir,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -97,6 +106,7 @@ class Replay:
                 ended[id(record["node"])] = (record["node"], "the process ended before its time")
             if "output" in record:
                 record["node"].workeroutput = record["output"]
+                again.take_report(record["output"])
                 ended[id(record["node"])] = (record["node"], None)
         for node, error in ended.values():
             for implementation in child.own_implementations(self.config, "pytest_testnodedown"):

@@ -13,12 +13,14 @@ from _pytest.runner import CallInfo
 
 from muster_pytest import capture, elsewhere, limits, outcome, output, shape, stand_in, wire
 from muster_pytest.added import Added
+from muster_pytest.attempts import Allure
 from muster_pytest.checks import Checks
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
 from muster_pytest.listing import Stand
 from muster_pytest.ports import Ports
+from muster_pytest.repeater import Repeater
 from muster_pytest.setups import Setups
-from muster_pytest.watchdog import Watchdog
+from muster_pytest.shown import Shown
 from muster_pytest.workdir import WorkDir
 
 _usage, _self, _children = resource.getrusage, resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN
@@ -54,6 +56,9 @@ class Runner:
         self.places = outcome.Places(session.config)
         self.renderer = output.Renderer(session.config)
         self.stdio = output.Stdio(context.stdio)
+        self.shown = Shown(session.config)
+        # Size of `stdio` at the last result.
+        self.printed = 0
         self.connection = None
         # Tests that were given and have not begun.
         self.given = deque()
@@ -95,7 +100,8 @@ class Runner:
         self.ports = Ports(context.slot)
         self.workdir = WorkDir()
         self.has_siblings = context.slots > 1
-        self.words = self.captured = self.watchdog = None
+        self.repeater = Repeater(self)
+        self.words = self.captured = self.allure = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
 
@@ -106,6 +112,7 @@ class Runner:
         """Capturing has begun, and `words` shows the stacks: both need descriptors that a test may close."""
         self.words = words
         self.captured = capture.Guard(self.config, self.context.stdio)
+        self.allure = Allure(self.config)
 
     # The connection.
 
@@ -236,7 +243,9 @@ class Runner:
         if test is None or isinstance(test, Stand):
             result, text = self.stand_in(entry, test)
         else:
+            self.allure.hold()
             result, text = self.execute(entry, test)
+            self.allure.release(result, self.checks.is_repaired)
         self.item = None
         self.journal.end()
         size, lost = output.write(entry.get("output"), text)
@@ -253,6 +262,8 @@ class Runner:
             result["output_lost"] = True
         capture.flush()
         result["stdio_bytes"] = self.stdio.size()
+        self.shown.mark(result, test, has_uncaptured=result["stdio_bytes"] > self.printed)
+        self.printed = result["stdio_bytes"]
         if self.captured.restore():
             self.words.restore()
         # If the test has lost the connection, the next one is to be given again.
@@ -343,33 +354,7 @@ class Runner:
         self.given.clear()
 
     def run_before(self, entry, item):
-        """Runs that. Where it takes too long, the test runs without the rest of it."""
-        before = self.checks.missing_before(entry)
-        until = _monotonic() + self.checks.seconds_before(entry)
-        # Until its result is sent, the time limit of the last test runs on.
-        self.connection.flush()
-        self.tear_down_before(before[0][1] if before else item)
-        owed, self.owed = self.owed, None
-        # No test is in flight, so the keeper has no time limit for this.
-        self.watchdog = self.watchdog or Watchdog()
-        self.watchdog.start(self.checks.seconds_before(entry) + limits.BEFORE_ONE_S, self.words.descriptor)
-        # Nobody reads these tracebacks, and one often takes longer than its test.
-        style, self.config.option.tbstyle = getattr(self.config.option, "tbstyle", "auto"), "no"
-        for (each, test), following in zip(before, [*(test for _, test in before[1:]), item]):
-            if _monotonic() > until:
-                break
-            if entry.get("timeout_ms"):
-                limit = max(entry["timeout_ms"] / 1000, limits.BEFORE_LIMIT_S_MIN)
-                self.watchdog.start(min(limit, limits.BEFORE_ONE_S), self.words.descriptor)
-            seconds = self.checks.sequence.add(each)
-            try:
-                self.run_protocol(test, following)
-            except self.endings as ending:
-                self.cut_short(test, ending)
-            self.checks.sequence.restore(each, seconds)
-        self.config.option.tbstyle, self.owed = style, owed
-        self.watchdog.stop()
-        self.reports = []
+        self.repeater.run_before(entry, item)
 
     def cut_short(self, item, ending):
         """The test ended the run, as pytest.exit() does. What is left is torn down as part of it."""

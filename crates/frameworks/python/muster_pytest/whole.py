@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from muster_pytest import capture, child, outcome
+from muster_pytest import capture, child, ci_lines, outcome
 from muster_pytest.checks import Checks, WholeChecks
 from muster_pytest.runner import Runner
 
@@ -59,6 +59,7 @@ class WholeSession(Runner):
         # Those of the suite itself: Python waits for them when it exits.
         self.output = capture.Moved(session.config, context.stdio)
         capture.write_through()
+        self.ci_lines = ci_lines.Deferred(session.config, self.stdio)
         self.guard(child.show_stacks(session.config))
 
     def new_checks(self) -> Checks:
@@ -83,6 +84,8 @@ class WholeSession(Runner):
         super().serve()
         # What pytest prints at its end is not a test's.
         self.output.restore()
+        if not self.is_replaced:
+            self.ci_lines.print()
 
 
 class FinishedSession(WholeSession):

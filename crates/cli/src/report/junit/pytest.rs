@@ -80,7 +80,7 @@ fn add_property(test: &mut TestCase, key: &str, value: &str, style: &Style) {
             }
             _ => {}
         }
-    } else if key != names::CALL_SECONDS && !key.starts_with(names::OF_SUITE) {
+    } else if ![names::CALL_SECONDS, muster_proto::SHOWN_FROM].contains(&key) && !key.starts_with(names::OF_SUITE) {
         test.add_property((names::xml(key).as_str(), value));
     }
 }

@@ -237,6 +237,7 @@ impl Keeper {
         let is_wider = |before: Check| check.wide && !before.wide;
         if result.doubtful && !current.revoked && self.runners.doubtful.insert(test, check).is_none_or(is_wider) {
             self.runners.stop_early.extend(result.may_stop.then_some(test.0));
+            self.drop_printed(slot_number, result);
             return self.wait_for_check(current.start, check);
         }
         let was_checked = self.runners.doubtful.remove(&test).is_some() || has_caught_up;
@@ -263,6 +264,7 @@ impl Keeper {
         let needs_check = current.start.confirms && is_green && (!was_checked || may_widen);
         // A suspect stays on this worker, because only this keeper knows the other suspects.
         if !current.revoked && (needs_check || !result.crash.is_empty()) {
+            self.drop_printed(slot_number, result);
             let mut start = Start { isolate: true, ..current.start };
             if needs_check {
                 start.has_passed = true;
@@ -272,6 +274,13 @@ impl Keeper {
         }
         let exited = self.ended_with(slot_number, current, result);
         self.ended.push(exited);
+    }
+
+    /// Skips what an attempt has printed that does not count. The runner's next test would get it.
+    fn drop_printed(&mut self, slot: usize, result: &TestResult) {
+        if let Some(runner) = &mut self.slots[slot].runner {
+            runner.printed(result.stdio_bytes);
+        }
     }
 
     /// Handles a test that needs something that another runner holds and that can exist only once. From then on, that

@@ -1,0 +1,63 @@
+"""Runs earlier tests again before a check. They have their results and their output already."""
+
+from __future__ import annotations
+
+import time
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from muster_pytest import attempts, capture, limits
+from muster_pytest.watchdog import Watchdog
+
+if TYPE_CHECKING:
+    import pytest
+
+    from muster_pytest.checks import Entry
+
+_monotonic = time.monotonic
+
+
+class Repeater:
+    def __init__(self, runner: Any) -> None:
+        self.runner = runner
+
+    @cached_property
+    def watchdog(self) -> Watchdog:
+        """No test is in flight, so the keeper has no time limit for these."""
+        return Watchdog()
+
+    def run_before(self, entry: Entry, item: pytest.Item) -> None:
+        runner, option = self.runner, self.runner.config.option
+        before = runner.checks.missing_before(entry)
+        # Until its result is sent, the time limit of the last test runs on.
+        runner.connection.flush()
+        runner.tear_down_before(before[0][1] if before else item)
+        owed, runner.owed = runner.owed, None
+        # Nobody reads these tracebacks, and one often takes longer than its test.
+        style, option.tbstyle = getattr(option, "tbstyle", "auto"), "no"
+        printed = runner.stdio.size()
+        with attempts.log_paused(runner.config):
+            self.repeat(entry, before, item)
+        capture.flush()
+        runner.stdio.truncate(printed)
+        option.tbstyle, runner.owed, runner.reports = style, owed, []
+
+    def repeat(self, entry: Entry, before: list[tuple[str, pytest.Item]], item: pytest.Item) -> None:
+        """Leaves out the rest if that takes too long."""
+        runner, limit_s = self.runner, self.runner.checks.seconds_before(entry)
+        until = _monotonic() + limit_s
+        self.watchdog.start(limit_s + limits.BEFORE_ONE_S, runner.words.descriptor)
+        for (name, test), following in zip(before, [*(test for _, test in before[1:]), item]):
+            if _monotonic() > until:
+                break
+            if entry.get("timeout_ms"):
+                own_s = max(entry["timeout_ms"] / 1000, limits.BEFORE_LIMIT_S_MIN)
+                self.watchdog.start(min(own_s, limits.BEFORE_ONE_S), runner.words.descriptor)
+            seconds = runner.checks.sequence.add(name)
+            runner.allure.hold()
+            try:
+                runner.run_protocol(test, following)
+            except runner.endings as ending:
+                runner.cut_short(test, ending)
+            runner.checks.sequence.restore(name, seconds)
+        self.watchdog.stop()

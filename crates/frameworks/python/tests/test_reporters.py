@@ -1,0 +1,67 @@
+"""Plugins that report while tests run see each test once, also if a check repeats it."""
+
+import json
+
+import pytest
+
+LOCAL = {"MUSTER_ONLY_WORKER": "1"}
+# The first test fails when it is repeated.
+TESTS = """
+import logging, os
+def test_0():
+    logging.warning('first')
+    os.mkdir('made')
+def test_1(): assert {}, 'stale'
+"""
+
+
+def run_with_check(keeper, *arguments, **env):
+    first, second = keeper.load(*arguments, env={**LOCAL, **env})
+    for slot, name, in_order in ((0, first, False), (1, second, False), (0, second, True)):
+        runner = keeper.fork(slot, 2)
+        assert runner.run(name, in_order=in_order)[0].get("doubtful", False) == (slot == 1)
+        runner.stop()
+    return runner
+
+
+@pytest.mark.parametrize("condition", ["False", "os.path.exists('golden') or open('golden', 'w').close()"])
+def test_allure_gets_the_results_that_count(suite, keeper, condition):
+    pytest.importorskip("allure_pytest")
+    folder = suite(test_a=TESTS.format(condition))
+    run_with_check(keeper, "-p", "allure_pytest", "--alluredir=out")
+    results = [json.loads(path.read_text()) for path in folder.glob("out/*-result.json")]
+    assert sorted((result["name"], result["status"]) for result in results) == [("test_0", "passed"), ("test_1", "failed")]
+
+
+def test_repeated_tests_are_not_in_the_log_file(suite, keeper):
+    folder = suite(test_a=TESTS.format(False))
+    run_with_check(keeper, "--log-file=tests.log")
+    assert (folder / "tests.log").read_text().count("first") == 1
+
+
+@pytest.mark.parametrize("is_whole", [False, True])
+@pytest.mark.parametrize(
+    ("module", "line", "count"),
+    [("teamcity.pytest_plugin", "##teamcity[testStarted", 2), ("pytest_github_actions_annotate_failures.plugin", "::error", 1)],
+)
+def test_lines_for_ci_servers_come_once_at_the_end(suite, keeper, module, line, count, is_whole):
+    pytest.importorskip(module)
+    suite(test_a=TESTS.format(False))
+    env = {"TEAMCITY_VERSION": "1", "GITHUB_ACTIONS": "true"}
+    if is_whole:
+        names = keeper.load("-p", module, env={**LOCAL, **env, "MUSTER_SLOTS": "1"})
+        runner = keeper.serve()
+        runner.run(*names)
+        runner.stop()
+    else:
+        runner = run_with_check(keeper, "-p", module, **env)
+    printed = keeper.finish()[1]
+    assert sum(each.startswith(line) for each in printed.splitlines()) == count
+    assert line not in runner.stdio_text()
+
+
+def test_pytest_retry_names_what_it_has_retried(suite, keeper):
+    pytest.importorskip("pytest_retry")
+    suite(test_a="ANSWERS = [True, False]\ndef test_0(): assert ANSWERS.pop()")
+    keeper.run_all("-p", "pytest-retry", "--retries=1")
+    assert keeper.finish()[1].count("test_0 passed on attempt 2") == 1
