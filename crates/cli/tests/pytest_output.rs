@@ -51,6 +51,16 @@ fn output_comes_from_a_cluster_and_changes_no_report() {
     }
 }
 
+#[test]
+fn output_of_loading_is_shown_once() {
+    let conftest = "def pytest_configure(config): print('seed', 7)";
+    let Some(suite) = Suite::new(&[("test_a.py", TESTS), ("conftest.py", conftest)]) else { return };
+    for options in [&["--slots", "2", "--no-fork"][..], &["--slots", "2"], &["--slots", "1"]] {
+        let done = suite.muster(options).exits(0);
+        assert_eq!(done.stdout.matches("seed 7").count(), 1, "{options:?}: {}", done.stdout);
+    }
+}
+
 /// The first file waits for the second, so the failure is out of order.
 #[test]
 fn check_adds_no_output() {

@@ -1,16 +1,19 @@
-"""Keeps attempts that do not count out of files which are written while tests run: Allure's results and pytest's log."""
+"""Keeps attempts that do not count out of files which are written while tests run: Allure's, pytest's log, the suite's own."""
 
 from __future__ import annotations
 
 import contextlib
 import sys
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
+from muster_pytest import recorders
+
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Generator, Iterator
 
     import pytest
+    from pluggy import HookImpl
 
 
 class Allure:
@@ -48,12 +51,27 @@ def refuse(_record: object) -> bool:
     return False
 
 
-@contextlib.contextmanager
-def log_paused(config: pytest.Config) -> Iterator[None]:
-    """Only in a worker: a session of its own has begun the file anew."""
-    handler = getattr(config.pluginmanager.get_plugin("logging-plugin"), "log_file_handler", None)
-    with contextlib.ExitStack() as stack:
-        if handler is not None and hasattr(config, "workerinput"):
-            handler.addFilter(refuse)
-            stack.callback(handler.removeFilter, refuse)
-        yield
+def pass_on(*_arguments: object) -> Generator[None, object, object]:
+    return (yield)
+
+
+class Records:
+    def __init__(self, config: pytest.Config) -> None:
+        self.config = config
+
+    @cached_property
+    def hooks(self) -> list[HookImpl]:
+        return list(filter(recorders.records_new_reports, self.config.hook.pytest_runtest_makereport.get_hookimpls()))
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            # A session of its own may have begun its files anew.
+            if hasattr(self.config, "workerinput"):
+                if handler := getattr(self.config.pluginmanager.get_plugin("logging-plugin"), "log_file_handler", None):
+                    handler.addFilter(refuse)
+                    stack.callback(handler.removeFilter, refuse)
+                for hook in self.hooks:
+                    stack.callback(setattr, hook, "function", hook.function)
+                    hook.function = pass_on  # type: ignore[misc]
+            yield

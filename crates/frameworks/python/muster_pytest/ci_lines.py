@@ -29,7 +29,7 @@ def hooks(config: pytest.Config) -> Iterator[HookImpl]:
 
 def leave_to_template(config: pytest.Config) -> None:
     for hook in hooks(config):
-        hook.function = lambda *_: None
+        hook.function = lambda *_: None  # type: ignore[misc]
 
 
 class Deferred:
@@ -38,7 +38,7 @@ class Deferred:
     def __init__(self, config: pytest.Config, stdio: Stdio) -> None:
         self.stdio, self.lines = stdio, bytearray()
         for hook in hooks(config):
-            hook.function = partial(self.call, hook.function)
+            hook.function = partial(self.call, hook.function)  # type: ignore[misc]
 
     def call(self, function: Callable[..., object], *arguments: object) -> None:
         capture.flush()

@@ -22,6 +22,8 @@ def hide():
     for name in names:
         # coverage.py skips names that begin with "<". Otherwise `--cov` without a source would measure muster, too.
         sys.modules[name].__file__ = f"<muster>/{os.path.basename(sys.modules[name].__file__)}"
+    # Hypothesis would take constants from muster's file, and generate other inputs from the same seed.
+    sys.modules["__main__"].__file__ = os.path.join(os.path.dirname(pytest.__file__), "__main__.py")
     return [sys.modules.pop(name) for name in names]
 
 

@@ -100,6 +100,7 @@ class Journal:
     def __init__(self, config, directory, runner, all_wanted=None):
         self.config = config
         self.path = os.path.join(directory, f"{runner}{SUFFIX}") if directory else ""
+        self.lists_xfails = not set(getattr(config.option, "reportchars", None) or "").isdisjoint("aAxX")
         self.all = wants_all(config) if all_wanted is None else all_wanted
         self.registries = beside.registries(config) if self.all else []
         self.failing = Failing(directory, names_known_to_fail(config))
@@ -136,7 +137,7 @@ class Journal:
         if failed:
             self.failing.add(nodeid)
         if not (self.all or self.failing.has(nodeid)):
-            reports = failed
+            reports = [report for report in reports if report.failed or (self.lists_xfails and hasattr(report, "wasxfail"))]
         if reports:
             serialise = self.config.hook.pytest_report_to_serializable
             kept = [serialise(config=self.config, report=report) for report in reports]

@@ -251,7 +251,8 @@ class Plugin:
             more = {"shape": shape.of(listing.tests), "imported": imported.files()}
             more |= written.header(session.config, bool(listing.one_process))
         listing.lines += self.twins.lines()
-        listener.send(listing.header(self.wishes) | more)
+        capture.flush()
+        listener.send(listing.header(self.wishes) | more | {"printed_bytes": os.fstat(1).st_size})
         tests = 0
         if not failed:
             tests = len(listing.tests)

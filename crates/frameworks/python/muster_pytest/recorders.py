@@ -24,6 +24,8 @@ HOOKS = ("pytest_runtest_logreport", "pytest_warning_recorded")
 RECORDING = (records.WRITING | {"post", "put", "send", "sendall", "urlopen", "execute"}) - {"print", "dumps"}
 # With these a hook changes a result or the rest of the run, which it can do only in a runner.
 STEERING = frozenset(("outcome", "longrepr", "wasxfail", "shouldstop", "shouldfail"))
+# With these a hook may change a report, or what later tests find.
+LEAVING = frozenset(("setattr", "force_result", "funcargs", "instance", "execute"))
 # Packages that keep nothing of a test.
 STATELESS = frozenset(("csv", "datetime", "httpx", "json", "os", "pathlib", "re", "requests", "sqlite3", "time", "urllib"))
 
@@ -59,6 +61,17 @@ def only_records(hook: HookImpl, name: str) -> bool:
     imported = (step.argval for code in own for step in dis.get_instructions(code) if step.opname == "IMPORT_NAME")
     named = (used & values.keys()) - functions.functions.keys()
     return all(map(is_stateless, imported)) and all(is_same_in_template(values[word]) for word in named)
+
+
+def records_new_reports(hook: HookImpl) -> bool:
+    """Whether a wrapper of `pytest_runtest_makereport` writes something down, and leaves nothing for fixtures or later tests."""
+    function = gathering.unwrap(hook.function)
+    if function is None or not gathering.is_own(function) or not (hook.hookwrapper or getattr(hook, "wrapper", False)):
+        return False
+    functions = gathering.Functions(hook.plugin, function.__globals__)
+    codes = [functions.functions[each] for each in functions.reached([function.__name__])]
+    used = {word for code in codes for word in gathering.names_in(code)}
+    return bool(used & RECORDING) and used.isdisjoint(LEAVING) and not any(any(gathering.changed_in(code)) for code in codes)
 
 
 def file_names(function: FunctionType | None) -> set[str]:

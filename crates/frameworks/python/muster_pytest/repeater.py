@@ -20,6 +20,7 @@ _monotonic = time.monotonic
 class Repeater:
     def __init__(self, runner: Any) -> None:
         self.runner = runner
+        self.records = attempts.Records(runner.config)
 
     @cached_property
     def watchdog(self) -> Watchdog:
@@ -36,7 +37,7 @@ class Repeater:
         # Nobody reads these tracebacks, and one often takes longer than its test.
         style, option.tbstyle = getattr(option, "tbstyle", "auto"), "no"
         printed = runner.stdio.size()
-        with attempts.log_paused(runner.config):
+        with self.records.paused():
             self.repeat(entry, before, item)
         capture.flush()
         runner.stdio.truncate(printed)

@@ -56,9 +56,6 @@ class Runner:
         self.places = outcome.Places(session.config)
         self.renderer = output.Renderer(session.config)
         self.stdio = output.Stdio(context.stdio)
-        self.shown = Shown(session.config)
-        # Size of `stdio` at the last result.
-        self.printed = 0
         self.connection = None
         # Tests that were given and have not begun.
         self.given = deque()
@@ -101,7 +98,7 @@ class Runner:
         self.workdir = WorkDir()
         self.has_siblings = context.slots > 1
         self.repeater = Repeater(self)
-        self.words = self.captured = self.allure = None
+        self.words = self.captured = self.allure = self.shown = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
 
@@ -112,7 +109,6 @@ class Runner:
         """Capturing has begun, and `words` shows the stacks: both need descriptors that a test may close."""
         self.words = words
         self.captured = capture.Guard(self.config, self.context.stdio)
-        self.allure = Allure(self.config)
 
     # The connection.
 
@@ -190,6 +186,7 @@ class Runner:
 
     def serve(self):
         """Until told to stop, or the keeper is gone."""
+        self.allure, self.shown = Allure(self.config), Shown(self.config, self.stdio)
         try:
             while self.next_given():
                 self.run_test(self.given.popleft())
@@ -262,8 +259,7 @@ class Runner:
             result["output_lost"] = True
         capture.flush()
         result["stdio_bytes"] = self.stdio.size()
-        self.shown.mark(result, test, has_uncaptured=result["stdio_bytes"] > self.printed)
-        self.printed = result["stdio_bytes"]
+        self.shown.mark(result, test)
         if self.captured.restore():
             self.words.restore()
         # If the test has lost the connection, the next one is to be given again.

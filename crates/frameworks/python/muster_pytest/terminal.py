@@ -1,6 +1,7 @@
 """Pytest's terminal reporter, kept quiet: muster prints the progress, the failures and the counts."""
 
 import os
+from functools import partial
 
 import pytest
 
@@ -137,7 +138,6 @@ MUSTERS = (
     "summary_xfailures",
     "summary_passes",
     "summary_xpasses",
-    "short_test_summary",
     "summary_stats",
 )
 
@@ -149,7 +149,19 @@ def leave_summaries_of_others(config):
         return
     for name in MUSTERS:
         setattr(reporter, name, nothing)
+    reporter.short_test_summary = partial(list_expected_failures, reporter)
     reporter._show_progress_info = False
+
+
+def list_expected_failures(reporter: "pytest.TerminalReporter") -> None:
+    """For `-ra` and the like. Other results are muster's to list, because a retry may change them."""
+    asked = reporter.reportchars
+    reporter.reportchars = "".join(char for char in asked if char in "xX")
+    try:
+        if reporter.reportchars:
+            type(reporter).short_test_summary(reporter)
+    finally:
+        reporter.reportchars = asked
 
 
 def nothing(*_arguments, **_named):

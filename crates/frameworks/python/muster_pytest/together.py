@@ -22,6 +22,7 @@ SHARING = (
     ("stepwise", "--stepwise", "goes on from the first test that failed"),
     ("session_timeout", "--session-timeout", "limits the time of all tests together"),
     ("setupshow", "--setup-show", "shows in which order fixtures are made"),
+    ("codspeed", "--codspeed", "measures speed, which tests beside it would change"),
     ("profile", "--profile", "measures one process"),
     ("profile_svg", "--profile-svg", "measures one process"),
 )

@@ -3,6 +3,8 @@
 import getpass
 import json
 
+import pytest
+
 
 def last_failed(suite):
     path = suite.folder / ".pytest_cache/v/cache/lastfailed"
@@ -200,3 +202,11 @@ def test_old_directories_are_emptied_while_tests_run(suite, keeper, tmp_path):
     suite(test_a=f"import os, time\ndef test_0():\n    while os.path.exists('{root}/pytest-1/test/data'): time.sleep(0.01)")
     assert keeper.share(slots=1, env={"PYTEST_DEBUG_TEMPROOT": str(tmp_path)})[0] == 0
     assert sorted(path.parent.parent.name for path in root.glob("*/test/data")) == ["pytest-0", "pytest-2", "pytest-3"]
+
+
+@pytest.mark.parametrize(("option", "listed"), [("-ra", ["XFAIL", "XPASS"]), ("-rX", ["XPASS"]), ("-rf", [])])
+def test_expected_failures_are_listed_on_request(suite, keeper, option, listed):
+    marked = "@pytest.mark.xfail(reason='known')\n@pytest.mark.parametrize('n', [0, 1])\ndef test_0(n): assert n"
+    suite(test_a=f"import pytest\n{marked}\ndef test_1(): assert False")
+    keeper.run_all(option)
+    assert [line.split()[0] for line in keeper.finish()[1].splitlines() if "test_a.py" in line] == listed

@@ -251,3 +251,21 @@ def test_hypothesis_finds_its_examples(suite, keeper):
     suite(test_a="from hypothesis import given, strategies as st\n@given(st.integers())\ndef test_0(x): assert x < 100\n")
     runner = keeper.run_all("-p", "_hypothesis_pytestplugin")
     assert "x=100" in runner.output_of("test_a.py::test_0")
+
+
+def test_hypothesis_generates_the_inputs_of_plain_pytest(suite, keeper, monkeypatch):
+    pytest.importorskip("hypothesis")
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    folder = suite(
+        test_a="""
+        from hypothesis import given, settings, strategies
+        @settings(derandomize=True, max_examples=300)
+        @given(strategies.text())
+        def test_0(text):
+            with open('inputs', 'a') as file: print(ascii(text), file=file)
+        """
+    )
+    plain(suite)
+    expected = (folder / "inputs").rename(folder / "expected").read_text()
+    keeper.run_all()
+    assert (folder / "inputs").read_text() == expected

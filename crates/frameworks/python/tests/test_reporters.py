@@ -39,6 +39,22 @@ def test_repeated_tests_are_not_in_the_log_file(suite, keeper):
     assert (folder / "tests.log").read_text().count("first") == 1
 
 
+@pytest.mark.parametrize(("more", "count"), [("pass", 1), ("item.report = report", 2), ("item.stash[KEY] = report", 2)])
+def test_a_hook_that_only_records_misses_repeated_tests(suite, keeper, more, count):
+    conftest = f"""
+    import pytest
+    KEY = pytest.StashKey()
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(item):
+        report = (yield).get_result()
+        {more}
+        with open('results', 'a') as file: file.write(f'{{item.name}} {{report.when}}\\n')
+    """
+    folder = suite(test_a=TESTS.format(False), conftest=conftest)
+    run_with_check(keeper)
+    assert [(folder / "results").read_text().count(f"test_{number} call") for number in (0, 1)] == [count, 2]
+
+
 @pytest.mark.parametrize("is_whole", [False, True])
 @pytest.mark.parametrize(
     ("module", "line", "count"),

@@ -48,6 +48,9 @@ pub struct Header {
     pub cwd: String,
     /// Lines for people: plugins, and which options were ignored and why.
     pub lines: Vec<String>,
+    /// Size of what the process has printed while it loaded the suite.
+    #[serde(deserialize_with = "or_default")]
+    pub printed_bytes: u64,
     /// Number of failures after which the run stops (`-x`, `--maxfail`); 0 = never.
     #[serde(deserialize_with = "or_default")]
     pub maxfail: u32,

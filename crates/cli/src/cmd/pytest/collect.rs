@@ -64,11 +64,12 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
         Ok(Listing { end: End::Failed(failed), .. }) => {
             // The process prints the reason when it ends, which happens now.
             let has_ended = tokio::time::timeout(COLLECT_END_WAIT_MAX, &mut loaded.ended).await.is_ok();
-            tell_printed(reports, &loaded.printed);
+            tell_printed(reports, &loaded.printed, u64::MAX);
             follow.loaded = (!has_ended && stays).then_some(loaded);
             Err(verdict::cannot_run(&failed))
         }
         Ok(listing) => {
+            tell_printed(reports, &loaded.printed, listing.header.printed_bytes);
             loaded.printed.skip();
             // The suite may have started a server or made files, which the workers would meet.
             if !stays
@@ -82,7 +83,7 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
         }
         Err(stopped) => {
             let program = run.runner.as_ref().map(suite::program).unwrap_or_default();
-            tell_printed(reports, &loaded.printed);
+            tell_printed(reports, &loaded.printed, u64::MAX);
             // A process that has exited needs no cleanup. A live one is ended together with everything else.
             let alive = !matches!(stopped, Stopped::Died(_));
             follow.loaded = (alive && stays).then_some(loaded);
@@ -95,10 +96,10 @@ fn cannot_list(failure: Failure) -> Failure {
     Failure::collect(format!("cannot list the tests: {failure}"))
 }
 
-/// Reports the end of the process's output.
-fn tell_printed(reports: &mut Reports, printed: &Printed) {
-    match printed.rest(COLLECT_OUTPUT_BYTES_MAX) {
-        Ok(bytes) if bytes.is_empty() => {}
+/// Reports the last of what the process has printed before the offset `end`.
+fn tell_printed(reports: &mut Reports, printed: &Printed, end: u64) {
+    match printed.rest_before(end, COLLECT_OUTPUT_BYTES_MAX) {
+        Ok(bytes) if bytes.trim_ascii().is_empty() => {}
         Ok(bytes) => reports.tell(Event::Printed(&bytes)),
         Err(error) => reports.tell(Event::Say(&format!("WARNING cannot read what pytest printed: {error}"))),
     }

@@ -45,12 +45,17 @@ impl Printed {
 
     /// Returns the content added since then. If it is longer than `bytes_max`, returns only its end.
     pub(super) fn rest(&self, bytes_max: u64) -> io::Result<Vec<u8>> {
+        self.rest_before(u64::MAX, bytes_max)
+    }
+
+    /// Same as [`Self::rest`], but ignores the file from the offset `end` on.
+    pub(super) fn rest_before(&self, end: u64, bytes_max: u64) -> io::Result<Vec<u8>> {
         let mut file = File::open(&self.path)?;
-        let length = file.metadata()?.len();
+        let length = file.metadata()?.len().min(end);
         let begin = self.seen.max(length.saturating_sub(bytes_max));
         file.seek(SeekFrom::Start(begin))?;
         let mut bytes = Vec::new();
-        file.take(bytes_max).read_to_end(&mut bytes)?;
+        file.take(length.saturating_sub(begin)).read_to_end(&mut bytes)?;
         if begin > self.seen {
             let cut = bytes.iter().position(|byte| *byte == b'\n').map_or(0, |at| at + 1);
             bytes.drain(..cut);
