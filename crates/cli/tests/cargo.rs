@@ -300,6 +300,18 @@ fn options_of_ci_scripts_are_taken() {
     assert_eq!(logs.stdout.trim(), "printed by j");
 }
 
+#[test]
+fn nocapture_shows_what_loggers_print() {
+    let project = Project::new("killers");
+    let tests = "#[test] fn logs() { std::io::Write::write_all(&mut std::io::stderr(), b\"DEBUG it\\n\").unwrap() }\n\
+                 #[test] fn is_silent() {}\n";
+    project.sandbox.write("tests/one.rs", tests);
+    for (slots, option) in [("2", "--nocapture"), ("1", "--show-output")] {
+        let done = project.run(&["--slots", slots, "--", "--test", "one", "--", option]).exits(0);
+        assert_eq!(done.stdout.matches("DEBUG it").count(), 1, "{}", done.stdout);
+    }
+}
+
 /// Tests that redirect their standard output, as with the crate gag, need `--nocapture`.
 #[test]
 fn nocapture_lets_tests_redirect_output() {

@@ -3,6 +3,8 @@
 
 #[path = "go/json.rs"]
 mod json;
+#[path = "go/output.rs"]
+mod output;
 mod support;
 
 use std::collections::BTreeMap;

@@ -14,6 +14,8 @@ pub(crate) const WRITES_PIPE_BYTES: usize = 1 << 20;
 pub(crate) const LOG_ENTRY_BYTES_MAX: usize = 1 << 20;
 /// Size of the parts at the beginning and the end of a failed test's output that are searched for its panic.
 pub(crate) const PANIC_SEARCH_BYTES_MAX: u64 = 256 << 10;
+/// Size of the output past the capture that is kept of one program, if the user asks for the output of passing tests.
+pub(crate) const PAST_CAPTURE_SHOWN_BYTES_MAX: u64 = 4 << 20;
 /// Size of the end of a process's output that is searched for the test in flight.
 pub(crate) const TAIL_BYTES_MAX: u64 = 256 << 10;
 /// Maximum output that bypassed the capture and is added to a failed test that ran beside others. Only the end is kept.

@@ -20,7 +20,7 @@ pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Resul
     let Arguments { packages, flags, own, .. } = request.arguments;
     let mut command = Command::new("go");
     // These flags override values from GOFLAGS.
-    command.args(["test", "-v=false", "-json=false", "-exec", &exec]);
+    command.args(["test", verbosity_flag(), "-json=false", "-exec", &exec]);
     // Any count keeps Go from using cached results.
     let has_count = std::env::var("GOFLAGS").is_ok_and(|flags| flags.contains("-count="));
     command.args((!has_count).then_some("-count=1"));
@@ -33,6 +33,18 @@ pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Resul
     };
     command.args(flags).args(own).current_dir(request.cwd).stdin(Stdio::null());
     Ok(command)
+}
+
+/// Returns the form of `-v` that `GOFLAGS` has.
+#[must_use]
+pub fn verbosity_flag() -> &'static str {
+    let flags = std::env::var("GOFLAGS").unwrap_or_default();
+    let mut names = flags.split_whitespace().map(|flag| flag.trim_start_matches('-'));
+    if matches!(names.rfind(|name| *name == "v" || name.starts_with("v=")), Some("v" | "v=true")) {
+        "-v"
+    } else {
+        "-v=false"
+    }
 }
 
 /// Runs Go until it exits.

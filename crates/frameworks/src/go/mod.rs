@@ -19,6 +19,7 @@ mod request;
 mod starts;
 mod stop;
 
+pub use build::verbosity_flag;
 pub use collect::collect;
 pub use names::import_path;
 pub use request::{GoError, Request};

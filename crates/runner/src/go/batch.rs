@@ -9,6 +9,7 @@ use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::coverage;
 use super::flags::TestFlags;
+use super::main_output::{self, BEFORE, SHUFFLED};
 use super::test::{Stage, Test};
 use crate::child::End;
 use crate::limits::{GO_LATE_MAX, NOBODYS_BYTES_MAX, SETTLE_MAX};
@@ -23,8 +24,6 @@ const EXIT_FAILED: i32 = 1;
 const TIMED_OUT: &str = "test timed out after ";
 /// Beginnings of the messages with which a goroutine ends the whole program.
 const GOROUTINE_BUGS: [&str; 3] = ["panic: ", "fatal error: concurrent map", "fatal error: sync: "];
-/// Beginning of the line in which a program reports the order of its tests. With it, a user can repeat that order.
-const SHUFFLED: &[u8] = b"-test.shuffle ";
 
 /// A process and its remaining tests.
 pub(super) struct BatchProcess<'a> {
@@ -48,6 +47,8 @@ pub(super) struct BatchProcess<'a> {
     /// Output that belongs to no test, printed since the tests were finished or since a test began. Its beginning is
     /// the most informative part.
     nobodys: Vec<u8>,
+    /// Output before the first test, until a failure shows it. `None` if no test has begun.
+    before: Option<Vec<u8>>,
     /// Line with the order of the tests, if the order is random.
     shuffled: Vec<u8>,
     /// Reason for which the program died.
@@ -78,6 +79,7 @@ impl<'a> BatchProcess<'a> {
             finished: false,
             settled: false,
             nobodys: Vec::new(),
+            before: None,
             shuffled: Vec::new(),
             death: None,
             failed_again: None,
@@ -161,7 +163,12 @@ impl<'a> BatchProcess<'a> {
         match event {
             Event::Started { id } => {
                 (self.finished, self.panicked) = (false, false);
-                self.nobodys.clear();
+                let printed = std::mem::take(&mut self.nobodys);
+                if !self.asked.verbose {
+                    self.before.get_or_insert_with(|| main_output::section(BEFORE, &printed));
+                } else if let Some(test) = self.tests.get_mut(top(&id)) {
+                    test.held.add(&test.item, &main_output::section("", &printed));
+                }
                 self.tests.get_mut(&id).into_iter().for_each(|test| test.goes(Stage::Running));
             }
             Event::Paused { id } => self.tests.get_mut(&id).into_iter().for_each(|test| test.goes(Stage::Paused)),
@@ -219,6 +226,7 @@ impl<'a> BatchProcess<'a> {
         let Some(mut test) = self.tests.remove(&end.id) else { return Ok(()) };
         if end.outcome == CaseOutcome::Failed {
             test.held.add(&test.item, &self.shuffled);
+            test.held.add(&test.item, &self.before.replace(Vec::new()).unwrap_or_default());
             if self.failed == 0 {
                 self.first_failed.clone_from(&end.id);
             }
@@ -236,8 +244,12 @@ impl<'a> BatchProcess<'a> {
 
     fn over(mut self, runner: &mut Runner, end: End) -> io::Result<()> {
         let covered = self.add_coverage(runner);
-        if let Some((item, result)) = self.last.take() {
-            let result = if self.failed == 0 && end.code != Some(0) { self.spoilt(&item, result, end) } else { result };
+        if let Some((item, mut result)) = self.last.take() {
+            if self.failed == 0 && end.code != Some(0) {
+                result = self.spoilt(&item, result, end);
+            } else if self.failed > 0 || self.asked.verbose {
+                main_output::add_to_last(&item, &mut result, &self.nobodys, self.asked.verbose);
+            }
             let result = match covered {
                 Ok(()) => result,
                 // Without the coverage the run must not pass.

@@ -7,6 +7,7 @@
 mod batch;
 mod coverage;
 mod flags;
+mod main_output;
 mod test;
 #[cfg(test)]
 mod tests;

@@ -17,13 +17,14 @@ use super::results::{add_output, bytes_of, ended_with, failure, how, said, spoil
 use super::sections::{self, Wanted};
 use super::{Over, alone, not_here, plain};
 use crate::child::{End, Process};
-use crate::limits::TAIL_BYTES_MAX;
+use crate::limits::{PAST_CAPTURE_SHOWN_BYTES_MAX, TAIL_BYTES_MAX};
 use crate::runner::Runner;
 
 /// Exit code of the harness when a test has failed.
 const EXIT_FAILED: i32 = 101;
 /// Header for output that cannot be attributed to one test.
 const PAST_CAPTURE: &[u8] = b"\n---- printed past the test harness meanwhile, by this test or others ----\n";
+const PAST_CAPTURE_OF_ALL: &[u8] = b"---- printed past the test harness, by any test of this program ----\n";
 
 /// A test process and its remaining tests.
 pub(super) struct BatchProcess<'a> {
@@ -151,7 +152,7 @@ impl<'a> BatchProcess<'a> {
         let mut result = TestResult { token, outcome, message: entry.why, wall_us, ..Default::default() };
         if self.alone {
             result.output_bytes = alone::trim_or_keep(&item);
-        } else if self.flight.is_parallel() || self.ended.is_empty() {
+        } else if !self.call.shows_output && (self.flight.is_parallel() || self.ended.is_empty()) {
             runner.printed.account(self.flight.printed_before().unwrap_or(self.printed_bytes));
         }
         if self.waiting.is_empty() {
@@ -335,7 +336,11 @@ impl<'a> BatchProcess<'a> {
             return sections::split_uncaptured(runner.printed.part(from, until)?, &all).map(|()| failed.len());
         }
         let wanted = Wanted { failed: &failed, passed: &passed, in_turn: !self.flight.is_parallel() };
-        sections::split(runner.printed.part(from, until)?, wanted)
+        let found = sections::split(runner.printed.part(from, until)?, wanted)?;
+        if let Some(last) = ended.iter().rfind(|ended| !ended.failed).filter(|_| !wanted.in_turn) {
+            add_all_past_capture(&last.item, runner.printed.part(from, until)?)?;
+        }
+        Ok(found)
     }
 
     /// Runs a failed test once more, alone, because the process died before it printed the test's output. The test
@@ -356,6 +361,15 @@ impl<'a> BatchProcess<'a> {
         let (token, outcome) = (item.token, Outcome::Failed);
         Ok(TestResult { token, outcome, message, output_bytes, ..Default::default() })
     }
+}
+
+/// Gives one test what all tests of its process have printed past the capture, as loggers and child processes do.
+fn add_all_past_capture(item: &Item, printed: impl Read) -> io::Result<()> {
+    let (mut part, mut bytes) = (printed.take(PAST_CAPTURE_SHOWN_BYTES_MAX), Vec::new());
+    part.read_to_end(&mut bytes)?;
+    let past = sections::past_capture(&bytes);
+    let cut = if part.limit() == 0 && !holds(&bytes, "\n\nsuccesses:\n") { "[the rest is left out]\n" } else { "" };
+    if past.is_empty() { Ok(()) } else { add_output(item, &[PAST_CAPTURE_OF_ALL, &past, cut.as_bytes()].concat()) }
 }
 
 /// Waits until the log has new data or the process has exited. Returns true if it has exited. If the keeper is

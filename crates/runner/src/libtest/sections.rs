@@ -15,9 +15,9 @@ const SUCCESSES: &[u8] = b"successes:";
 
 /// Destination of the lines that are read.
 enum Part<'a> {
-    /// Lines between tests, or of tests that did not fail. They are not copied.
+    /// Lines between tests, or of tests that are not wanted. They are not copied.
     Nobody,
-    /// Output of a failed test that bypassed the capture.
+    /// Output of a test that bypassed the capture.
     Raw(&'a str),
     /// The beginning of the harness's sections for passed tests.
     Successes,
@@ -47,7 +47,8 @@ pub(super) struct Wanted<'a> {
 pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
     let Wanted { failed, passed, in_turn } = wanted;
     let mut from = BufReader::with_capacity(READ_BYTES, from);
-    let mut outputs = Outputs { paths: failed.iter().chain(passed).copied().collect(), open: None };
+    let all = [failed, passed].concat();
+    let mut outputs = Outputs { paths: all.iter().copied().collect(), open: None };
     let (mut part, mut found, mut line) = (Part::Nobody, 0, Vec::new());
     loop {
         line.clear();
@@ -62,7 +63,7 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
             Part::Nobody | Part::Raw(_) | Part::Successes if text == FAILURES => part = Part::Failures,
             Part::Nobody | Part::Raw(_) if text == SUCCESSES && !passed.is_empty() => part = Part::Successes,
             Part::Nobody | Part::Raw(_) => {
-                if let Some((name, behind)) = begun(&line, failed).filter(|_| in_turn) {
+                if let Some((name, behind)) = in_turn.then(|| begun(&line, &all)).flatten() {
                     part = name.map_or(Part::Nobody, Part::Raw);
                     rest = behind;
                 }

@@ -37,9 +37,10 @@ pub(super) fn list(cwd: &Path, asked: &Invocation) -> Result<Listing, Failure> {
     Ok(listing)
 }
 
-/// Returns true if these words request the output of passing tests.
+/// Returns true if these words, or the environment, request the output of passing tests.
 pub(super) fn is_verbose(words: &[OsString]) -> bool {
-    Arguments::read(words).is_ok_and(|arguments| arguments.shows_output())
+    std::env::var_os("RUST_TEST_NOCAPTURE").is_some_and(|value| value != "0")
+        || Arguments::read(words).is_ok_and(|arguments| arguments.shows_output())
 }
 
 fn nextest_notice(cwd: &Path) -> Option<String> {

@@ -100,7 +100,8 @@ pub(super) fn drop_fail_fast(words: &mut Vec<OsString>) -> bool {
 
 /// Returns true if people are to see the output of passing tests. With `-json`, it is in the JSON.
 pub(super) fn is_verbose(words: &[OsString]) -> bool {
-    Arguments::read(words).is_ok_and(|arguments| (arguments.verbose || arguments.bench) && !arguments.json)
+    let words = [&[muster_frameworks::go::verbosity_flag().into()], words].concat();
+    Arguments::read(&words).is_ok_and(|arguments| (arguments.verbose || arguments.bench) && !arguments.json)
 }
 
 /// Returns the path at which a runner finds the descriptions of its programs.

@@ -32,7 +32,7 @@ pub(super) fn add_detail(case: &mut TestCase, report: &AttemptReport) {
     if detail.line > 0 {
         case.extra.insert("line".into(), detail.line.to_string().into());
     }
-    for own in &detail.properties {
+    for own in detail.properties.iter().filter(|own| own.key != muster_proto::SHOWN_FROM) {
         case.add_property((names::xml(&own.key).as_str(), names::xml(&own.value).as_str()));
     }
 }
