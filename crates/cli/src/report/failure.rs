@@ -50,7 +50,8 @@ fn last_line(last: &Attempt, report: &AttemptReport, row: &TaskRow) -> String {
     let mut facts: Vec<String> = attempt::place(report).into_iter().collect();
     facts.extend([attempt::end(report), duration::show_us(report.wall_us)]);
     if row.attempts.len() > 1 {
-        facts.push(format!("attempt {} of {}", last.number, row.attempts.len()));
+        // A lease that was given back has a number, but is not among the attempts.
+        facts.push(format!("attempt {} of {}", last.number, row.attempts.last().unwrap_or(last).number));
     }
     facts.push(format!("task {}", row.index));
     if !last.worker.is_empty() {
@@ -119,6 +120,13 @@ mod tests {
     fn short_failure_output_shown_in_full() {
         let row = failed_row(17, "sh -c 'echo no; exit 3'", 3, b"no\n");
         insta::assert_snapshot!(show(&row));
+    }
+
+    #[test]
+    fn attempt_is_never_beyond_the_last() {
+        let mut row = failed_row(17, "t", 3, b"no\n");
+        row.attempts = [2, 3].map(|number| Attempt { number, ..row.attempts[0].clone() }).into();
+        assert!(show(&row).contains("attempt 3 of 3"), "{}", show(&row));
     }
 
     #[test]
