@@ -6,7 +6,7 @@ import importlib
 import os
 from typing import TYPE_CHECKING
 
-from muster_pytest import environment, gathering, journal, together
+from muster_pytest import gathering, journal, together
 
 if TYPE_CHECKING:
     import pytest
@@ -91,10 +91,15 @@ def has_listener(config: pytest.Config) -> bool:
 
 
 def reads_stats(config: pytest.Config) -> bool:
-    """Whether the suite ends with a look at the reports that pytest's terminal has kept."""
-    ends = (gathering.unwrap(each.function) for name in gathering.ENDS for each in getattr(config.hook, name).get_hookimpls())
-    own = (end.__code__ for end in ends if end is not None and not environment.installed(end.__code__.co_filename))
-    return any("stats" in gathering.names_in(code) for code in own)
+    """Whether the suite or a plugin ends with a look at the reports that pytest's terminal has kept."""
+    for hook in (hook for name in gathering.ENDS for hook in getattr(config.hook, name).get_hookimpls()):
+        end = gathering.unwrap(hook.function)
+        if end is not None and not str(end.__module__).startswith((*journal.INCURIOUS, "_hypothesis")):
+            functions = gathering.Functions(hook.plugin, end.__globals__)
+            codes = [end.__code__, *map(functions.functions.__getitem__, functions.reached([end.__name__]))]
+            if any("stats" in gathering.names_in(code) for code in codes):
+                return True
+    return False
 
 
 def can_add_coverage() -> bool:

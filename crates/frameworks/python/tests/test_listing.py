@@ -201,6 +201,7 @@ def test_listing_alone_rewrites_no_snapshots(suite, keeper):
     [
         ("def pytest_runtest_logreport(): pass", True),
         ("def pytest_terminal_summary(terminalreporter): len(terminalreporter.stats)", True),
+        ("def count(it): len(it.stats)\ndef pytest_terminal_summary(terminalreporter): count(terminalreporter)", True),
         ("def pytest_sessionfinish(): pass", False),
     ],
 )
@@ -209,6 +210,14 @@ def test_suite_that_reads_reports_is_joined(suite, keeper, hook, joins):
     keeper.spawn("collect")
     keeper.hear_list()
     assert keeper.said("header")["joins"] is joins
+
+
+def test_plugin_that_reads_reports_is_joined(suite, keeper):
+    pytest.importorskip("pytest_split")
+    suite(test_a="def test_0(): pass\n")
+    keeper.spawn("collect", "-p", "pytest-split", "--store-durations")
+    keeper.hear_list()
+    assert keeper.said("header")["joins"]
 
 
 @pytest.mark.parametrize(
