@@ -13,6 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::fetch::Fetch;
 use super::outputs::{self, Shown};
+use super::passed_outputs::PassedOutputs;
 use super::pytest::{Cache, Loaded, SessionEnds};
 use super::reporting::Reporting;
 use super::{Context, ended};
@@ -21,7 +22,7 @@ use crate::cmd::background_submit::BackgroundSubmit;
 use crate::exit_code::{CommandResult, Failure, INCOMPLETE, INTERRUPTED};
 use crate::host::find::client_failure;
 use crate::host::session::{Notices, Session};
-use crate::limits::{LINGER_POLL, PASSED_OUTPUT_BYTES_MAX, REDRAW_EVERY, SUBMISSION_PAUSE_MAX};
+use crate::limits::{LINGER_POLL, PASSED_OUTPUTS_AT_ONCE_MAX, REDRAW_EVERY, SUBMISSION_PAUSE_MAX};
 use crate::out;
 use crate::report::{Event, sanitise};
 use crate::signals::Interrupts;
@@ -47,6 +48,7 @@ pub(crate) struct Follow<'a> {
     /// Reason why some tasks could not be added, if so.
     not_all: Option<Failure>,
     shown: Shown,
+    passed: PassedOutputs,
     /// The run as it was when it was opened.
     opened: RunSummary,
 }
@@ -133,6 +135,7 @@ impl<'a> Follow<'a> {
         let (loaded, grows, not_all) = (None, None, None);
         let (shown, ends, opened) = (Shown::default(), SessionEnds::default(), RunSummary::default());
         Ok(Self {
+            passed: PassedOutputs::default(),
             context,
             session,
             said,
@@ -312,16 +315,8 @@ impl<'a> Follow<'a> {
                 self.opened = run;
             }
             Kind::Results(results) => {
-                for row in &results.rows {
-                    self.ends.note(&self.opened, row);
-                    self.fetch.note(row);
-                    self.cache.iter_mut().for_each(|cache| cache.note(row));
-                    let output = self.whole_output(row).await;
-                    self.reporting.reports.tell(Event::Row { row, output: output.as_deref() });
-                    self.show_output_of_passed(row).await;
-                    if let Some(line) = outputs::coverage(row).filter(|_| self.shown.coverage) {
-                        self.reporting.reports.tell(Event::Say(&line));
-                    }
+                for rows in results.rows.chunks(PASSED_OUTPUTS_AT_ONCE_MAX) {
+                    Box::pin(self.tell_rows(rows)).await;
                 }
             }
             Kind::Progress(progress) => reports.tell(Event::Progress(&progress)),
@@ -336,6 +331,25 @@ impl<'a> Follow<'a> {
         None
     }
 
+    async fn tell_rows(&mut self, rows: &[TaskRow]) {
+        let (session, client) = (&self.session, &tokio::sync::OnceCell::new());
+        let ask = |wanted| async move {
+            outputs::ask(client.get_or_init(|| session.client()).await.as_ref().ok()?, wanted).await
+        };
+        let passed = self.passed.read(&self.run_id, rows, self.shown, ask).await;
+        for (row, passed) in rows.iter().zip(passed) {
+            self.ends.note(&self.opened, row);
+            self.fetch.note(row);
+            self.cache.iter_mut().for_each(|cache| cache.note(row));
+            let output = self.whole_output(row).await;
+            self.reporting.reports.tell(Event::Row { row, output: output.as_deref() });
+            self.show_output_of_passed(row, passed);
+            if let Some(line) = outputs::coverage(row).filter(|_| self.shown.coverage) {
+                self.reporting.reports.tell(Event::Say(&line));
+            }
+        }
+    }
+
     /// Returns the complete output of a failed test, if it is wanted and available.
     async fn whole_output(&self, row: &TaskRow) -> Option<Vec<u8>> {
         let wanted = outputs::wanted(&self.run_id, row).filter(|_| self.shown.whole)?;
@@ -345,16 +359,11 @@ impl<'a> Follow<'a> {
 
     /// Shows the output of a test that did not fail, if the user asked for it. If the output is too large or not
     /// available, shows how to read it.
-    async fn show_output_of_passed(&mut self, row: &TaskRow) {
-        let (bytes, from) = (outputs::bytes_of_passed(row), outputs::shown_from(row));
-        if bytes == 0 || !(self.shown.passed || from.is_some()) {
+    fn show_output_of_passed(&mut self, row: &TaskRow, output: Option<Vec<u8>>) {
+        if !self.shown.includes(row) {
             return;
         }
-        let wanted = outputs::wanted_of_passed(&self.run_id, row, PASSED_OUTPUT_BYTES_MAX);
-        let output = match (wanted, self.session.client().await) {
-            (Some(wanted), Ok(client)) => outputs::ask(&client, wanted).await,
-            _ => None,
-        };
+        let (bytes, from) = (outputs::bytes_of_passed(row), outputs::shown_from(row));
         let reports = &mut self.reporting.reports;
         let name = sanitise::line(&row.name);
         match (output, from) {

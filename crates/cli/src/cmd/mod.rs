@@ -27,6 +27,7 @@ mod monitor;
 mod nodes;
 mod open;
 mod outputs;
+mod passed_outputs;
 mod programs;
 mod pytest;
 mod quarantine;

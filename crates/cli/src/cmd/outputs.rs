@@ -37,6 +37,11 @@ impl Shown {
         let passed = asked.as_ref().is_some_and(Invocation::is_verbose);
         Self { whole: is_framework(run), passed, coverage: asked.is_some_and(|asked| asked.says_coverage()) }
     }
+
+    /// Returns true if this test did not fail, and has output to show.
+    pub(super) fn includes(self, row: &TaskRow) -> bool {
+        bytes_of_passed(row) > 0 && (self.passed || shown_from(row).is_some())
+    }
 }
 
 fn property<'a>(row: &'a TaskRow, key: &str) -> Option<&'a str> {
