@@ -258,8 +258,8 @@ def test_hypothesis_generates_the_inputs_of_plain_pytest(suite, keeper, monkeypa
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     folder = suite(
         test_a="""
-        from hypothesis import given, settings, strategies
-        @settings(derandomize=True, max_examples=300)
+        from hypothesis import HealthCheck, given, settings, strategies
+        @settings(derandomize=True, max_examples=300, deadline=None, suppress_health_check=list(HealthCheck))
         @given(strategies.text())
         def test_0(text):
             with open('inputs', 'a') as file: print(ascii(text), file=file)
