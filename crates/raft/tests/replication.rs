@@ -17,7 +17,7 @@ mod probes;
 
 use std::time::Duration;
 
-use muster_raft::Formation;
+use muster_raft::{Formation, FreshnessError};
 use net::{Held, Net, Node, applied, leader, options, propose, waits};
 
 fn runs(node: &Node) -> usize {
@@ -205,7 +205,13 @@ async fn lagging_node_gets_a_snapshot() {
     let back = Node::start(&net, dir.path(), &name, &peers).await;
     for n in 150..160 {
         propose(&nodes[first].raft, n).await.expect("acknowledged");
-        back.raft.fresh().await.expect("the leader confirms");
+        // The node may have stopped before it knew the leader.
+        let read = async {
+            while let Err(error) = back.raft.fresh().await {
+                assert_eq!((n, error), (150, FreshnessError::NoLeader), "the leader confirms");
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), read).await.expect("it hears of the leader");
         assert_eq!(runs(&back) as u64, n + 1, "a read on the node that was behind");
     }
     assert!(back.raft.status().snapshot.is_some(), "it was too far behind for entries");
