@@ -1,10 +1,7 @@
 //! Tests every call about a run with every role, for a run of the caller's tenant and for one of another tenant.
 
-mod common;
-
 use std::sync::Arc;
 
-use common::{ADDRESS, Host, MemConsensus, open, tasks, temporary};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use http_body::Frame;
@@ -22,6 +19,8 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 use tower::ServiceExt;
+
+use crate::common::{ADDRESS, Host, MemConsensus, open, tasks, temporary};
 
 /// Sends one request with a token. For a stream, checks only whether it begins.
 async fn ask<A: Message + Default + 'static>(

@@ -1,14 +1,8 @@
 //! Each node compares its state with the states of the other nodes.
 
-#[path = "common/cluster.rs"]
-mod cluster;
-mod common;
-
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::Cluster;
-use common::FakeRecovery;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -20,6 +14,9 @@ use muster_core::{Applied, LogPosition, State};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::{AdvanceTime, Command, LogEntry};
 use muster_raft::{ChangeError, Marked, Member, RaftHandle};
+
+use crate::common::FakeRecovery;
+use crate::common::cluster::Cluster;
 
 /// Node whose state differs from what its log says.
 struct Odd(RaftHandle);

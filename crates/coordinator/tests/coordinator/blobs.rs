@@ -1,16 +1,10 @@
 //! Blobs are stored whole or not at all. They are on a majority before they are acknowledged, and every node can serve
 //! them.
 
-#[path = "common/cluster.rs"]
-mod cluster;
-mod common;
-
 use std::path::PathBuf;
 use std::slice::from_ref;
 use std::time::Duration;
 
-use cluster::Cluster;
-use common::{FakeWorker, Host, MemConsensus, open, tasks, temporary};
 use futures::stream;
 use muster_client::{Client, ClientError, channel_tcp, submit_run};
 use muster_coordinator::collect_offline;
@@ -27,6 +21,9 @@ use muster_proto::{Bytes, Message, workspace};
 use muster_raft::RealDisk;
 use sha2::{Digest, Sha256};
 use tonic::Code;
+
+use crate::common::cluster::Cluster;
+use crate::common::{FakeWorker, Host, MemConsensus, open, tasks, temporary};
 
 fn digest_of(bytes: &[u8]) -> BlobDigest {
     BlobDigest::from(<[u8; 32]>::from(Sha256::digest(bytes)))

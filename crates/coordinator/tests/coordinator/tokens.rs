@@ -1,10 +1,9 @@
 //! Tests the limit of the tokens that a cluster keeps.
 
-mod common;
-
-use common::Host;
 use muster_core::limits::TOKENS_MAX;
 use muster_proto::v1::Token;
+
+use crate::common::Host;
 
 #[tokio::test(start_paused = true)]
 async fn full_table_evicts_only_expired_tokens() {

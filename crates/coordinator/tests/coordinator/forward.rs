@@ -1,16 +1,13 @@
 //! Requests that one node forwards to another.
 
-#[path = "common/cluster.rs"]
-mod cluster;
-mod common;
-
-use cluster::Cluster;
 use muster_client::{Access, channel_tcp};
 use muster_proto::v1::{OpenRun, OpenRunReply};
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Request};
 use tonic_prost::ProstCodec;
+
+use crate::common::cluster::Cluster;
 
 /// The forwarding node believes that this node leads, as if this node had just lost leadership. The answer names the
 /// leader at once. It does not wait until this node leads again.

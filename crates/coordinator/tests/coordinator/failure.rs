@@ -1,15 +1,14 @@
 //! Storage failures, watchers that are too slow, and an orderly shutdown.
 
-mod common;
-
 use std::time::Duration;
 
-use common::{FakeRecovery, Host, MemConsensus, Watched, everybody_waits, open, task, tasks, temporary};
 use muster_client::{Client, submit_run};
 use muster_coordinator::limits::{WATCH_GATHER_MS, WATCH_STALL_MS_MAX};
 use muster_proto::v1::{ListTasksRequest, Outcome, OutputRequest, TaskSpec, WatchRequest};
 use tonic::Code;
 use tonic::transport::Endpoint;
+
+use crate::common::{self, FakeRecovery, Host, MemConsensus, Watched, everybody_waits, open, task, tasks, temporary};
 
 const WHY: &str = "cannot fsync /data/raft/log: Input/output error";
 

@@ -1,11 +1,8 @@
 //! Several entries in flight at once, and chunks of tasks that do not wait for one another.
 
-mod common;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use common::{Host, open, tasks};
 use muster_coordinator::limits::ADDS_IN_FLIGHT_MAX;
 use muster_core::leader::limits::{ENTRIES_IN_FLIGHT_MAX, ENTRY_COMPANY_BYTES};
 use muster_proto::Message;
@@ -15,6 +12,8 @@ use muster_proto::v1::{AddTasks, CancelRun};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
+
+use crate::common::{Host, open, tasks};
 
 /// Waits until all sent requests have reached the main loop. The paused clock advances only when every task waits.
 async fn everybody_waits() {

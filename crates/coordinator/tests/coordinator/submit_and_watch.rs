@@ -1,12 +1,9 @@
 //! A client submits, a worker works, watchers see every result.
 
-mod common;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use common::{Dialer, FakeWorker, Host, Watched, open, task, tasks};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use muster_client::{Client, ClientError, Connector, RetryPolicy, SubmitError, submit_run, submit_run_with, watch_run};
@@ -14,6 +11,8 @@ use muster_proto::v1::{
     AddTasks, ListTasksRequest, NoteKind, Outcome, RunOptions, SealRun, TaskResult, Verdict, WatchRequest,
 };
 use tonic::Code;
+
+use crate::common::{self, Dialer, FakeWorker, Host, Watched, open, task, tasks};
 
 /// Submits 1,000 tasks. A worker passes most and fails some. The watcher gets each result once, in the order in which
 /// the state recorded them, in far fewer messages than results.

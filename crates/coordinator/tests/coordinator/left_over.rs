@@ -1,15 +1,14 @@
 //! Tests of the remains of an ended worker: its session and its finished results. The session stays until a report
 //! confirms that none of its processes run.
 
-mod common;
-
 use std::time::Duration;
 
-use common::{FakeWorker, Host, Watched, open, report, tasks};
 use muster_client::submit_run;
 use muster_proto::v1::coordinator_message::Kind as Told;
 use muster_proto::v1::worker_message::Kind as Said;
 use muster_proto::v1::{Farewell, LeftOver, NoteKind, Outcome, ProcessIdentity, RegisterWorker};
+
+use crate::common::{self, FakeWorker, Host, Watched, open, report, tasks};
 
 /// Returns the hello of a later process of the same worker.
 fn again() -> RegisterWorker {

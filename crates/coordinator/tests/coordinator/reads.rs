@@ -1,14 +1,11 @@
 //! Stale reads: they need no leader, are marked, and include everything that their caller has seen.
 
-#[path = "common/cluster.rs"]
-mod cluster;
-mod common;
-
-use cluster::Cluster;
-use common::{Dialer, Host, open, tasks};
 use muster_client::{Access, Client, submit_run};
 use muster_proto::v1::{CancelRun, ListRunsRequest, ListTasksRequest, Outcome, TaskState};
 use tonic::Code;
+
+use crate::common::cluster::Cluster;
+use crate::common::{self, Dialer, Host, open, tasks};
 
 async fn client_with(dialer: &Dialer, access: &Access) -> Client {
     Client::with_access(dialer.channel().await.expect("the host serves"), "the test's pipe", access)

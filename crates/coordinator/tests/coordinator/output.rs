@@ -1,11 +1,10 @@
 //! Output is streamed exactly as it is on disk, and missing output is reported.
 
-mod common;
-
-use common::{FakeWorker, Host, everybody_waits, open, report, tasks, write_file};
 use muster_client::{Client, submit_run};
 use muster_proto::v1::{Outcome, OutputRequest, TaskRef};
 use tonic::Code;
+
+use crate::common::{FakeWorker, Host, everybody_waits, open, report, tasks, write_file};
 
 async fn host_with_lease() -> (Host, Client, FakeWorker) {
     let host = Host::new().await;

@@ -1,15 +1,9 @@
 //! Tests of the liveness, readiness and metrics that a node reports to monitoring, and of the events that change them.
 
-#[path = "common/cluster.rs"]
-mod cluster;
-mod common;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cluster::Cluster;
-use common::{FakeWorker, Host, MemConsensus, Watched, open, tasks, temporary};
 use http_body_util::BodyExt;
 use muster_client::{Access, channel_tcp, submit_run};
 use muster_coordinator::{Clock, HostGauges, SystemClock};
@@ -23,6 +17,9 @@ use tokio::sync::Notify;
 use tonic::body::Body;
 use tonic::codegen::http::Request;
 use tower::{Service, ServiceExt};
+
+use crate::common::cluster::Cluster;
+use crate::common::{self, FakeWorker, Host, MemConsensus, Watched, open, tasks, temporary};
 
 /// Maximum time to wait for an expected event. A longer wait fails the test.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -128,7 +125,7 @@ async fn docs_list_exactly_the_metrics() {
         assert!(series.starts_with("muster_") && number.parse::<f64>().is_ok(), "{line}");
     }
     let mut rows = rows(&metrics);
-    let written = include_str!("../../../docs/monitoring.md").lines().filter(|line| line.starts_with("| `muster_"));
+    let written = include_str!("../../../../docs/monitoring.md").lines().filter(|line| line.starts_with("| `muster_"));
     let mut written: Vec<_> = written.map(str::to_owned).collect();
     rows.sort();
     written.sort();

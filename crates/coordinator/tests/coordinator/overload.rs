@@ -1,12 +1,9 @@
 //! Tests of the work that an overloaded coordinator refuses, and of the work that it never refuses.
 
-mod common;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use common::{Dialer, FakeWorker, Host, MemConsensus, Watched, open, tasks, temporary};
 use futures::future::BoxFuture;
 use muster_client::{Client, ClientError, Connector, Growing, RetryPolicy, submit_run, submit_run_with};
 use muster_coordinator::limits::{ADD_STREAMS_MAX, WATCHES_MAX};
@@ -25,6 +22,8 @@ use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::{Code, Streaming};
+
+use crate::common::{self, Dialer, FakeWorker, Host, MemConsensus, Watched, open, tasks, temporary};
 
 /// Memory and disk readings that the test sets.
 #[derive(Default)]

@@ -1,14 +1,13 @@
 //! Outputs on the workers' machines are read through the sessions of the workers that ran the attempts.
 
-mod common;
-
-use common::{FakeWorker, Host, MemConsensus, open, report, tasks, temporary};
 use muster_client::{Client, ClientError, submit_run};
 use muster_proto::limits::OUTPUT_CHUNK_BYTES_MAX;
 use muster_proto::v1::coordinator_message::Kind as Told;
 use muster_proto::v1::worker_message::Kind as Said;
 use muster_proto::v1::{Outcome, OutputPart, OutputRequest, ReadOutput, RegisterWorker};
 use tonic::Code;
+
+use crate::common::{FakeWorker, Host, MemConsensus, open, report, tasks, temporary};
 
 async fn host() -> (Host, Client) {
     let configure = |config: &mut muster_coordinator::Config| config.remote_outputs = true;

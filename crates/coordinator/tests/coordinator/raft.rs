@@ -1,12 +1,9 @@
 //! Runs the coordinator over a real log on disk and a real unix socket. Everything that was acknowledged must survive a
 //! restart.
 
-mod common;
-
 use std::path::Path;
 use std::sync::Arc;
 
-use common::{FakeRecovery, FakeWorker, Watched, open, report, tasks};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use muster_client::{Client, ClientError, RetryPolicy, submit_run_with};
@@ -16,6 +13,8 @@ use muster_proto::v1::{Outcome, Verdict};
 use muster_raft::{RaftHandle, RaftOptions, RealDisk};
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;
+
+use crate::common::{FakeRecovery, FakeWorker, Watched, open, report, tasks};
 
 struct Hosted {
     raft: RaftHandle,

@@ -1,14 +1,13 @@
 //! After the host process died, finished work is kept, and interrupted work runs again without delay.
 
-mod common;
-
 use std::sync::Arc;
 
-use common::{FakeRecovery, FakeWorker, Host, MemConsensus, Watched, open, report, tasks, temporary};
 use muster_client::submit_run;
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::{Lease, NoteKind, Outcome, Verdict};
 use tempfile::TempDir;
+
+use crate::common::{FakeRecovery, FakeWorker, Host, MemConsensus, Watched, open, report, tasks, temporary};
 
 /// Creates the data of a host that died while its worker held leases.
 async fn dead_host(count: usize, leases: u32) -> (MemConsensus, Arc<TempDir>, Vec<Lease>) {

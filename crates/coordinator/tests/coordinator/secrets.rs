@@ -1,14 +1,13 @@
 //! Encrypted runs across changes of the leader.
 
-mod common;
-
 use std::sync::Arc;
 
-use common::{Host, MemConsensus, open, tasks, temporary};
 use muster_client::submit_run;
 use muster_coordinator::ClusterChange;
 use muster_identity::SecretsKey;
 use muster_proto::v1::*;
+
+use crate::common::{Host, MemConsensus, open, tasks, temporary};
 
 fn new_key() -> Arc<SecretsKey> {
     Arc::new(SecretsKey::create_in(temporary().path()).and_then(|path| SecretsKey::load(&path)).expect("writable"))

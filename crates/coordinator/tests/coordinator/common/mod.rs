@@ -1,8 +1,9 @@
 //! Runs a coordinator over an in-memory log, with clients and scripted workers on in-memory pipes. Time advances only
 //! while all tasks wait, so timeouts take no time and cause no races.
 
-#![allow(dead_code, unreachable_pub, missing_docs, reason = "each test file uses a part of it")]
+#![allow(unreachable_pub, reason = "a test program exports nothing")]
 
+pub mod cluster;
 mod consensus;
 mod worker;
 

@@ -1,13 +1,12 @@
 //! Tests of the run phases that are reported to workers, and of the data for runners in their leases.
 
-mod common;
-
-use common::{FakeWorker, Host, Watched, everybody_waits, open, report, tasks};
 use muster_client::{Client, submit_run};
 use muster_proto::v1::worker_message::Kind as Said;
 use muster_proto::v1::{
     AddTasks, CancelRun, Outcome, Reports, RunOptions, RunnerSpec, SealRun, TaskSpec, TestDetail, Verdict,
 };
+
+use crate::common::{FakeWorker, Host, Watched, everybody_waits, open, report, tasks};
 
 async fn with_leases(mut worker: FakeWorker, count: u32) -> FakeWorker {
     worker.credits(count).await;

@@ -1,10 +1,7 @@
 //! Workers that report late, lose their stream, fall silent, die, or are told to stop.
 
-mod common;
-
 use std::time::Duration;
 
-use common::{FakeWorker, Host, Watched, open, report, tasks};
 use muster_client::{Client, submit_run};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::coordinator_message::Kind as Told;
@@ -13,6 +10,8 @@ use muster_proto::v1::{
     CancelMode, CancelReason, CancelRun, NoteKind, Outcome, RunOptions, TaskResult, TaskRow, Verdict,
 };
 use tonic::Code;
+
+use crate::common::{self, FakeWorker, Host, Watched, open, report, tasks};
 
 /// One TTL, the drift of clocks, and a little more than a tick.
 const SILENCE: Duration = Duration::from_millis(15_700);

@@ -1,12 +1,9 @@
 //! Finished runs leave memory but remain readable.
 
-mod common;
-
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::{Host, MemConsensus, Watched, open, task, tasks, temporary};
 use muster_client::{Client, submit_run};
 use muster_coordinator::limits::{ARCHIVE_REWRITE_MS, ARCHIVE_TOO_LARGE_KEPT_MS};
 use muster_coordinator::query;
@@ -15,6 +12,8 @@ use muster_proto::blob::BlobDigest;
 use muster_proto::v1::{ListTasksReply, ListTasksRequest, Outcome, OutputRequest, TaskResult, WhyRequest};
 use muster_raft::RealDisk;
 use tonic::Code;
+
+use crate::common::{Host, MemConsensus, Watched, open, task, tasks, temporary};
 
 async fn archived_host(count: usize) -> (Host, Client) {
     let host = Host::new().await;
