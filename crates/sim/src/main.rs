@@ -40,6 +40,9 @@ enum Command {
         /// Maximum number of seeds for one bug
         #[arg(long, default_value_t = 30_000)]
         seeds_max: u64,
+        /// Leaves out the rare bug, which takes all seeds and may be missed
+        #[arg(long)]
+        skip_rare: bool,
         /// Threads; each runs whole seeds
         #[arg(long, default_value_t = 2)]
         jobs: usize,
@@ -57,7 +60,7 @@ fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Run { seeds, jobs } => commands::run(seeds, jobs, &mut out),
         Command::Replay { seed, bug } => commands::replay(seed, bug.as_deref(), &mut out),
-        Command::Planted { seeds_max, jobs } => commands::planted(seeds_max, jobs, &mut out),
+        Command::Planted { seeds_max, skip_rare, jobs } => commands::planted(seeds_max, skip_rare, jobs, &mut out),
         Command::Speed { seeds } => commands::speed(seeds, &mut out),
     };
     let flushed = out.flush();
