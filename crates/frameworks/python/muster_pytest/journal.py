@@ -173,9 +173,9 @@ class Journal:
     def keep_unchecked(self, nodeid: str) -> None:
         self.append({"unchecked": nodeid})
 
-    def keep_workdir(self, summary: object) -> None:
+    def keep_unrestored(self, summary: object) -> None:
         if self.size:
-            self.append({"workdir": summary})
+            self.append({"unrestored": summary})
 
     def keep_good_exit(self) -> None:
         self.append({"exited_well": True})

@@ -24,7 +24,7 @@ from muster_pytest import (
     journal,
     processes,
     reordered,
-    workdir,
+    unrestored,
 )
 
 if TYPE_CHECKING:
@@ -99,7 +99,7 @@ class Replay:
         reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record])
         reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
         reordered.tell_unchecked({record["unchecked"] for record in self.found if "unchecked" in record})
-        workdir.tell([record["workdir"] for record in self.found if "workdir" in record])
+        unrestored.tell([record["unrestored"] for record in self.found if "unrestored" in record])
         ended: dict[int, tuple[child.Node, str | None]] = {}
         for record in self.found:
             if "worker" in record:

@@ -21,7 +21,7 @@ from muster_pytest.ports import Ports
 from muster_pytest.repeater import Repeater
 from muster_pytest.setups import Setups
 from muster_pytest.shown import Shown
-from muster_pytest.workdir import WorkDir
+from muster_pytest.unrestored import Unrestored
 
 _usage, _self, _children = resource.getrusage, resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN
 _exit, _environ, _monotonic = os._exit, os.environ, time.monotonic
@@ -95,7 +95,7 @@ class Runner:
         self.setups = Setups(self.idle)
         self.added = Added(session)
         self.ports = Ports(context.slot)
-        self.workdir = WorkDir()
+        self.unrestored = Unrestored()
         self.has_siblings = context.slots > 1
         self.repeater = Repeater(self)
         self.words = self.captured = self.allure = self.shown = None
@@ -195,7 +195,7 @@ class Runner:
         except Exception:
             broken("the runner cannot go on")
         self.give_back()
-        self.journal.keep_workdir(self.workdir.summary())
+        self.journal.keep_unrestored(self.unrestored.summary())
 
     def next_given(self):
         """Whether there is a test to run; waits for one."""
@@ -343,7 +343,7 @@ class Runner:
             self.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
         finally:
             self.ports.end()
-        self.workdir.after_test(self.checks.sequence.last, item.nodeid)
+        self.unrestored.after_test(self.checks.sequence.last, item.nodeid)
 
     def leave(self):
         self.leaving = True
