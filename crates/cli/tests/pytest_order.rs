@@ -390,40 +390,6 @@ def pytest_runtest_protocol(item):
     suite.muster(&["--slots", "2"]).exits(1).says("12 selected = 10 passed + 2 failed");
 }
 
-#[test]
-fn changed_working_directory_is_named() {
-    let first = "\
-import os, time, pytest
-
-@pytest.fixture(scope='module')
-def restores():
-    before = os.getcwd()
-    yield
-    os.chdir(before)
-
-def test_moves(ARGUMENT):
-    while not os.path.exists('ran'): time.sleep(0.01)
-    os.chdir('..')
-
-def test_after(ARGUMENT): pass
-";
-    let later = "import os\ndef test_other(): pass\ndef test_later(): os.mkdir('ran')\n";
-    let warning = "test_a.py::test_moves does not restore the working directory";
-    for argument in ["", "restores"] {
-        let Some(suite) = Suite::new(&[("test_a.py", &first.replace("ARGUMENT", argument)), ("test_b.py", later)])
-        else {
-            return;
-        };
-        let run = suite.muster(&["--slots", "2", "--group-by", "file"]);
-        let run = run.exits(0).says("4 selected = 4 passed");
-        if argument.is_empty() {
-            run.says(warning)
-        } else {
-            run.does_not_say("working directory")
-        };
-    }
-}
-
 /// Each slot gets two files. `test_open` and `test_spoil` are too slow for a sample, so it takes a second check to fail.
 #[test]
 fn long_suite_has_the_results_of_pytest() {

@@ -20,8 +20,11 @@ run: tests may have changed either.
     coupled.py      ... or because they share a variable or a file
     stores.py       ... or one reads what another has stored
     leaks.py        ... or uses what an earlier one has left changed
-    changes.py      ... by the variables that its code changes
-    callees.py      ... and the code of its helpers
+    fixed_files.py  ... or names a file that another one changes
+    variables.py    the variables that a test changes and uses
+    changes.py      ... by the bytecode of one function
+    callees.py      ... and of the functions that it names
+    surroundings.py ... and of its setups and fixtures
     together.py     why all tests must run in one process
     gathering.py    ... hooks that gather something for the end
     records.py      ... fixtures that write something down at the end
@@ -51,7 +54,7 @@ run: tests may have changed either.
     scoreboard.py   ... and what all runners know of each test
     sample.py       ... and which of them run again if they are slow
     traces.py       ... such as those that have prepared something
-    workdir.py      tests that leave the working directory changed
+    unrestored.py   tests that leave the working directory, the clock or the like changed
     following.py    the next test, while it is not known
     setups.py       whether a new process can replace a runner
     added.py        tests that plugins add while others run

@@ -6,7 +6,6 @@ A failure would be checked in order anyway. But such tests may also pass or be s
 from __future__ import annotations
 
 import dis
-import re
 from collections import Counter, defaultdict
 from itertools import takewhile
 from types import CodeType, FunctionType
@@ -14,27 +13,29 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from muster_pytest import gathering, leaks, limits, records, state, stores
+from muster_pytest import (
+    fixed_files,
+    gathering,
+    leaks,
+    limits,
+    records,
+    state,
+    stores,
+    surroundings,
+)
+from muster_pytest.callees import Callees
+from muster_pytest.fixed_files import PRIVATE, overwritten_by
 
 STORE_GLOBAL, STORE_ATTR, STORE_SUBSCR = (dis.opmap[name] for name in ("STORE_GLOBAL", "STORE_ATTR", "STORE_SUBSCR"))
 FILLING = frozenset(("add", "append", "extend", "insert", "setdefault", "update"))
 SETUPS = ("setUp", "setUpClass", "setup_method", "setup_class", "setup_function", "setup_module")
 # Size of the bytecode up to which a test is disassembled, which is slow.
 SHORT_TEST_BYTES = 600
-# Calls that create or delete a file. Those that open one also need a mode.
-WRITING = frozenset(("write_text", "write_bytes", "unlink", "rmtree", "sqlite3"))
-COPYING = frozenset(("copy", "copy2", "copyfile", "move", "rename"))
-OPENING = WRITING | COPYING | {"open", "FileHandler", "basicConfig"}
-MODES = frozenset(("w", "wb", "w+", "wt"))
-# Code that mentions one of these probably has a directory of its own.
-PRIVATE = re.compile(r"tmp|temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|patch", re.IGNORECASE)
 LISTING, DELETING = frozenset(("glob", "rglob", "iterdir", "listdir", "scandir")), frozenset(("remove", "unlink"))
 # Fixtures and parameters of pytest-steps and pytest-harvest, by which a test builds on the earlier ones of its file.
 OF_FILE = frozenset(("________step_name_", "test_step", "steps_data", "module_results_dct", "module_results_df"))
 # pytest-xprocess has one server of each name for all processes.
 OF_MACHINE = frozenset(("xprocess",))
-BACKUP = re.compile(r"[._-](bak|backup|orig|old|save|saved)$")
-FILE_NAME = re.compile(r"[\w./-]*\w\.[a-z]\w{0,6}")
 
 
 def sets_attribute_of_pytest(function: FunctionType) -> bool:
@@ -68,13 +69,12 @@ class Fixture(NamedTuple):
 
 
 class Coupled:
-    """`alone` has the files that stay in one process each, `joined` those that share one."""
+    """`alone` has the files that stay in one process each, `joined` those that share one. So do the files of each of `sets`."""
 
     def __init__(self, files: dict[pytest.Item, str]) -> None:
         self.alone: set[str] = set()
         self.joined: set[str] = set()
         self.empty: dict[int, set[str]] = {}
-        self.written: dict[FunctionType, set[str]] = {}
         self.fixtures: dict[int, Fixture] = {}
         self.setups: dict[int, set[str]] = {}
         self.attributes: dict[int, dict[str, int]] = {}
@@ -82,7 +82,7 @@ class Coupled:
         self.users: dict[int, dict[int, str]] = defaultdict(dict)
         self.filled: set[int] = set()
         self.stores = stores.Stores()
-        self.tests: list[leaks.Test] = []
+        self.tests: list[tuple[pytest.Function, FunctionType, str]] = []
         writers: dict[str, Counter[str]] = defaultdict(Counter)
         known: dict[int, set[str]] = {}
         for item, file in files.items():
@@ -99,12 +99,21 @@ class Coupled:
         for users in map(self.users.__getitem__, self.filled):
             if len(users) > 1:
                 (self.alone if len(set(users.values())) == 1 else self.joined).update(users.values())
-        sizes = Counter(files.values())
-        # Large files are not even read: that would delay the first test.
-        leaking = leaks.Leaks([test for test in self.tests if sizes[test.file] <= limits.LEAK_TESTS_MAX]).coupled()
-        small = (names for names in leaking if sum(map(sizes.__getitem__, names)) <= limits.LEAK_TESTS_MAX)
-        for names in (*self.stores.coupled(), *small):
+        for names in self.stores.coupled():
             (self.alone if len(names) == 1 else self.joined).update(names)
+        likely = self.likely(Counter(files.values()))
+        self.alone.update(*likely)
+        self.sets = [names for names in likely if len(names) > 1]
+
+    def likely(self, sizes: Counter[str]) -> list[set[str]]:
+        """Sets of files that may affect each other. Large sets are left out, so that a wrong guess costs little."""
+        # Large files are not even read: that would delay the first test.
+        items = [test for test in self.tests if sizes[test[2]] <= limits.FILE_TESTS_MAX]
+        callees = Callees({str(path.parent) for path in {file: item.path for item, _, file in items}.values()})
+        tests = surroundings.describe(items, callees)
+        leaking = leaks.Leaks([test for test in tests if sizes[test.file] <= limits.LEAK_TESTS_MAX], callees).coupled()
+        found = ((leaking, limits.LEAK_TESTS_MAX), (fixed_files.coupled(tests, callees), limits.FILE_TESTS_MAX))
+        return [names for sets, most in found for names in sets if sum(map(sizes.__getitem__, names)) <= most]
 
     def look_at(self, item: pytest.Function, info: Any, file: str) -> set[str]:
         """Notes whether the test shares a variable. Returns the fixed files that it or its fixtures write."""
@@ -112,7 +121,7 @@ class Coupled:
         function = gathering.function_of(item)
         if id(owner) not in self.setups:
             setups = filter(None, (gathering.unwrap(getattr(owner, name, None)) for name in SETUPS))
-            self.setups[id(owner)] = set().union(*map(self.written_by, setups))
+            self.setups[id(owner)] = set().union(*map(overwritten_by, setups))
         names = self.setups[id(owner)]
         if function is not None:
             if self.uses_variable(function):
@@ -120,8 +129,8 @@ class Coupled:
             self.note_attributes(item, function, file)
             self.note_globals(function, file)
             self.stores.note(function, file)
-            self.tests.append(leaks.Test(item, function, file))
-            names = names | self.written_by(function)
+            self.tests.append((item, function, file))
+            names = names | overwritten_by(function)
         if not OF_FILE.isdisjoint(info.names_closure):
             self.alone.add(file)
         if not OF_MACHINE.isdisjoint(info.names_closure):
@@ -139,7 +148,7 @@ class Coupled:
         """A class stays in one process, but it may share a container with others through a base or an outer class."""
         if id(item.parent) not in self.attributes:
             classes = (node.obj for node in item.listchain() if isinstance(node, pytest.Class) and isinstance(node.obj, type))
-            spaces = (dict(vars(base)) for kind in classes for base in reversed(kind.__mro__))
+            spaces = (dict(vars(base)) for kind in classes for base in reversed(kind.__mro__[:-1]))
             self.attributes[id(item.parent)] = {name: id(space[name]) for space in spaces for name in state.empty_names(space)}
         self.note_containers(self.attributes[id(item.parent)], function.__code__, id(item.parent), file)
 
@@ -171,7 +180,7 @@ class Coupled:
                 clears=function is not None and is_shared and empties_directory(function.__code__),
                 skipping=[function] if function is not None and not stores.SKIPS.isdisjoint(function.__code__.co_names) else [],
                 is_checked=function is not None and definition.scope == "module" and bool(records.used_after(function)),
-                written=self.written_by(function) if function is not None else set(),
+                written=overwritten_by(function) if function is not None else set(),
             )
         return self.fixtures[id(definition)]
 
@@ -182,16 +191,3 @@ class Coupled:
             return True
         # Some suites use the module `pytest` as their store, as in `pytest.token = ...`.
         return STORE_ATTR in operations and "pytest" in code.co_names and sets_attribute_of_pytest(function)
-
-    def written_by(self, function: FunctionType) -> set[str]:
-        code = function.__code__
-        if OPENING.isdisjoint(code.co_names):
-            return set()
-        if function not in self.written:
-            texts = stores.texts_of(function)
-            writes = not (WRITING.isdisjoint(code.co_names) and MODES.isdisjoint(texts))
-            # With two processes, the second backup would be of the first one's changes, and the user's file would be lost.
-            writes = writes or (not COPYING.isdisjoint(code.co_names) and any(map(BACKUP.search, texts)))
-            is_private = any(map(PRIVATE.search, (*code.co_names, *code.co_varnames)))
-            self.written[function] = set(filter(FILE_NAME.fullmatch, texts)) if writes and not is_private else set()
-        return self.written[function]

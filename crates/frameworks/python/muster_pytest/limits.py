@@ -90,9 +90,14 @@ HELPER_ENTRIES_MAX = 20_000
 DESCRIPTOR_MIN = 500
 # Helper functions of one test whose code is read.
 CALLEES_MAX = 50
+# Calls that are followed into the code under test, to find the variables that it uses.
+CALL_DEPTH_MAX = 3
 # Most files and tests that share a process because of one changed variable. More would make a large suite serial.
 LEAK_FILES_MAX = 5
 LEAK_TESTS_MAX = 200
+# The same for a file that tests change. They could also damage it, so more are allowed.
+FILE_USERS_MAX = 20
+FILE_TESTS_MAX = 1000
 # Most tests that are given at once.
 AHEAD_MAX = 1_000
 

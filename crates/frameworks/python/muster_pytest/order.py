@@ -32,10 +32,23 @@ def groups(items: list[pytest.Item], whole_files: set[str], behind_all: set[str]
     # Who marks groups has thought about several processes, and such a mark must not be replaced.
     coupled = Coupled({item: file for item in items if (file := file_of(item)) not in found.marked})
     found.files = {file: file for file in coupled.alone} | found.files | dict.fromkeys(coupled.joined, SESSION)
+    join_sets(found.files, coupled.sets)
     if not (found.files or found.classes):
         return {}
     groups = {item: found.files.get(file_of(item)) or found.classes.get(item, "") for item in items}
     return {item: group for item, group in groups.items() if group}
+
+
+def join_sets(groups: dict[str, str], sets: list[set[str]]) -> None:
+    """Gives the files of each set the same group. Sets without a common file can run side by side."""
+    of_file: dict[str, set[str]] = {}
+    for files in ({file for file, group in groups.items() if group == SESSION}, *sets):
+        *smaller, joined = sorted((set(files), *(of_file[file] for file in files if file in of_file)), key=len)
+        added = files.union(*(each for each in smaller if each is not joined))
+        joined |= added
+        of_file.update(dict.fromkeys(added, joined))
+    for number, files in enumerate(sorted({id(each): each for each in of_file.values()}.values(), key=min), 1):
+        groups.update(dict.fromkeys(files, SESSION if number == 1 else f"{SESSION} {number}"))
 
 
 class Found:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from muster_pytest import coupled, gathering, records, stores
+from muster_pytest import fixed_files, gathering, records, stores
 
 if TYPE_CHECKING:
     from pluggy import HookImpl
@@ -75,7 +75,7 @@ def records_new_reports(hook: HookImpl) -> bool:
 
 
 def file_names(function: FunctionType | None) -> set[str]:
-    return {os.path.basename(text) for text in stores.texts_of(function) if coupled.FILE_NAME.fullmatch(text)} if function else set()
+    return {os.path.basename(text) for text in stores.texts_of(function) if fixed_files.FILE_NAME.fullmatch(text)} if function else set()
 
 
 def is_read_by_tests(hook: HookImpl, items: list[pytest.Item]) -> bool:

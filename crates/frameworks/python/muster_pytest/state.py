@@ -44,4 +44,5 @@ def is_blank(value: object) -> bool:
 
 def empty_names(space: dict[str, object]) -> set[str]:
     """The names of a module's empty containers."""
-    return {name for name, value in space.items() if is_empty(value) and not name.startswith("__") and name != "pytestmark"}
+    containers = [(name, value) for name, value in space.items() if issubclass(type(value), CONTAINERS)]
+    return {name for name, value in containers if is_empty(value) and not name.startswith("__") and name != "pytestmark"}

@@ -10,6 +10,7 @@ import inspect
 import re
 import sys
 from collections import defaultdict
+from functools import lru_cache
 from pathlib import PosixPath
 from types import ModuleType
 from typing import TYPE_CHECKING
@@ -33,6 +34,8 @@ STORE = re.compile(
 FILLERS = bytes([0, dis.opmap["EXTENDED_ARG"]])
 
 
+# Several checks read the same functions.
+@lru_cache(maxsize=1024)
 def steps_of(code: CodeType) -> list[dis.Instruction]:
     return [step for step in dis.get_instructions(code) if step.opcode not in FILLERS]
 

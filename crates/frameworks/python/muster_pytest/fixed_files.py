@@ -1,0 +1,98 @@
+"""Finds tests that write or delete a file with a fixed name, and the tests that name the same file."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import defaultdict
+from typing import TYPE_CHECKING
+
+from muster_pytest import limits, stores
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from types import FunctionType
+
+    from muster_pytest.callees import Callees
+    from muster_pytest.surroundings import Test
+
+# Calls that create or delete a file. Those that open one also need a mode.
+WRITING = frozenset(("write_text", "write_bytes", "unlink", "rmtree", "sqlite3"))
+COPYING = frozenset(("copy", "copy2", "copyfile", "move", "rename"))
+OPENING = WRITING | COPYING | {"open", "FileHandler", "basicConfig"}
+CHANGING = OPENING | {"touch", "remove"}
+MODES, OTHER_MODES = frozenset(("w", "wb", "w+", "wt")), frozenset(("a", "ab", "a+", "r+", "r+b"))
+# Code that mentions one of these probably has a directory of its own.
+PRIVATE = re.compile(r"tmp|temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|patch", re.IGNORECASE)
+BACKUP = re.compile(r"[._-](bak|backup|orig|old|save|saved)$")
+FILE_NAME = re.compile(r"[\w./-]*\w\.[a-z]\w{0,6}")
+PATH = re.compile(r"\w[\w./-]*/\w[\w-]*")
+
+
+def is_private(function: FunctionType) -> bool:
+    return any(map(PRIVATE.search, (*function.__code__.co_names, *function.__code__.co_varnames)))
+
+
+def overwrites(function: FunctionType, texts: set[str]) -> bool:
+    names = function.__code__.co_names
+    if OPENING.isdisjoint(names):
+        return False
+    # With two processes, the second backup would be of the first one's changes, and the user's file would be lost.
+    backs_up = not COPYING.isdisjoint(names) and any(map(BACKUP.search, texts))
+    return backs_up or not (WRITING.isdisjoint(names) and MODES.isdisjoint(texts))
+
+
+def overwritten_by(function: FunctionType) -> set[str]:
+    """Two tests that overwrite a file must never run at once, however many there are."""
+    texts = set() if OPENING.isdisjoint(function.__code__.co_names) else stores.texts_of(function)
+    return set(filter(FILE_NAME.fullmatch, texts)) if texts and overwrites(function, texts) and not is_private(function) else set()
+
+
+def changed_by(function: FunctionType) -> set[str]:
+    """Finds more than `overwritten_by`, and errs more often."""
+    names = function.__code__.co_names
+    if CHANGING.isdisjoint(names) or is_private(function):
+        return set()
+    texts = stores.texts_of(function) - {function.__code__.co_filename}
+    appends, removes = "open" in names and not OTHER_MODES.isdisjoint(texts), "os" in names and "remove" in names
+    if not (appends or removes or "touch" in names or overwrites(function, texts)):
+        return set()
+    # A name without an extension must be in a directory that exists.
+    folders = ("", os.path.dirname(function.__code__.co_filename))
+    paths = (text for text in filter(PATH.fullmatch, texts) for at in folders if os.path.isdir(os.path.join(at, os.path.dirname(text))))
+    return {*filter(FILE_NAME.fullmatch, texts), *paths}
+
+
+def is_same(one: str, other: str) -> bool:
+    """Each may be relative to another directory."""
+    shorter, longer = sorted((f"/{os.path.normpath(path).lstrip('./')}" for path in (one, other)), key=len)
+    return longer.endswith(shorter)
+
+
+def coupled(tests: list[Test], callees: Callees) -> Iterator[set[str]]:
+    """Sets of test files that must share a process. The order is no matter: a later test may have run first."""
+    around = {each: callees.reached(each.functions) for each in {test.around for test in tests}}
+    changed = {function: changed_by(function) for function in set().union(*around.values(), *(test.functions for test in tests))}
+    by_name: dict[str, set[str]] = defaultdict(set)
+    for path in set().union(*changed.values()):
+        by_name[path.rpartition("/")[2]].add(path)
+    named: dict[FunctionType, set[str]] = {}
+    for function in changed if by_name else ():
+        paths = {path for text in stores.texts_of(function) for path in by_name.get(text.rpartition("/")[2], ()) if is_same(text, path)}
+        if paths and not is_private(function):
+            named[function] = paths
+    users: dict[str, list[Test]] = defaultdict(list)
+    written: set[str] = set()
+    for test in tests if named else ():
+        functions = named.keys() & (*test.functions, *around[test.around])
+        if functions and not has_own_directory(test):
+            written.update(*map(changed.__getitem__, functions))
+            for path in set().union(*map(named.__getitem__, functions)):
+                users[path].append(test)
+    groups = ({test.file for test in users[path]} for path in written if len(users[path]) > 1)
+    return (files for files in groups if len(files) <= limits.FILE_USERS_MAX)
+
+
+def has_own_directory(test: Test) -> bool:
+    moves = any(name in ("chdir", "mkdtemp", "TemporaryDirectory") for each in test.around.functions for name in each.__code__.co_names)
+    return moves or is_private(test.functions[0])
