@@ -31,8 +31,12 @@ pub(crate) fn listen(place: &ProjectDir) -> Result<(UnixListener, PathBuf), Fail
 /// # Errors
 /// Fails in the same cases as [`listen`].
 pub(crate) fn listen_for_listing(place: &ProjectDir) -> Result<(UnixListener, PathBuf), Failure> {
-    let owner = |name: &str| name.rsplit_once("list-")?.1.strip_suffix(".sock")?.parse().ok();
-    candidates(place, "list").iter().filter_map(|path| path.parent()).for_each(|dir| remove_of_the_gone(dir, owner));
+    for path in candidates(place, "list-") {
+        // Other projects may run in containers that share this directory, and whose processes cannot be seen here.
+        if let (Some(dir), Some(own)) = (path.parent(), path.file_stem().and_then(|stem| stem.to_str())) {
+            remove_of_the_gone(dir, |name| name.strip_prefix(own)?.strip_suffix(".sock")?.parse().ok());
+        }
+    }
     listen_as(place, &format!("list-{}", std::process::id()))
 }
 
@@ -124,6 +128,21 @@ mod tests {
         assert!(paths[0].starts_with("/run/user/1000/muster") && paths[1].starts_with("/tmp/muster-1000"), "{paths:?}");
         assert_ne!(paths, of(&long.join("y"), Some(Path::new("/run/user/1000"))));
         assert_eq!(of(&long, Some(&long)).len(), 1, "too long a runtime directory is left out");
+    }
+
+    #[tokio::test]
+    async fn listing_removes_only_sockets_of_its_project() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
+        let [own, other] = dirs.each_ref().map(|dir| ProjectDir::find(Some(dir.path())).expect("a working directory"));
+        let [stale, foreign] = [&own, &other].map(|place| candidates(place, &format!("list-{}", u32::MAX)));
+        for path in stale.iter().chain(&foreign) {
+            listen_at(path).expect("a short path");
+        }
+        listen_for_listing(&own).expect("a short path");
+        assert!(stale.iter().all(|path| !path.exists()), "{stale:?}");
+        for path in foreign {
+            std::fs::remove_file(path).expect("it is still there");
+        }
     }
 
     #[tokio::test]
