@@ -8,10 +8,13 @@ use std::process::Stdio;
 use rustix::process::Signal;
 use support::{Sandbox, until};
 
+/// The task decides whether to wait before it reports its start.
 fn blocked(sandbox: &Sandbox, name: &str) {
     sandbox.write(
         &format!("{name}.txt"),
-        format!("sh -c 'echo {name} >> effects; test -e {name}.open || read x < {name}.gate'\n"),
+        format!(
+            "sh -c 'test -e {name}.open; shut=$?; echo {name} >> effects; [ $shut = 0 ] || read x < {name}.gate'\n"
+        ),
     );
     sandbox.fifo(&format!("{name}.gate"));
 }
