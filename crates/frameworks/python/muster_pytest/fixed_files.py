@@ -23,7 +23,7 @@ OPENING = WRITING | COPYING | {"open", "FileHandler", "basicConfig"}
 CHANGING = OPENING | {"touch", "remove"}
 MODES, OTHER_MODES = frozenset(("w", "wb", "w+", "wt")), frozenset(("a", "ab", "a+", "r+", "r+b"))
 # Code that mentions one of these probably has a directory of its own.
-PRIVATE = re.compile(r"tmp|temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|patch", re.IGNORECASE)
+PRIVATE = re.compile(r"tmp|(?<!at)temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|(?<!dis)patch", re.IGNORECASE)
 BACKUP = re.compile(r"[._-](bak|backup|orig|old|save|saved)$")
 FILE_NAME = re.compile(r"[\w./-]*\w\.[a-z]\w{0,6}")
 PATH = re.compile(r"\w[\w./-]*/\w[\w-]*")

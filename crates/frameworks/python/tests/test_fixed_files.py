@@ -25,6 +25,7 @@ def marks(suite, keeper, *tests):
         (True, "(): open('rates.csv', 'a').write('2')", "(): assert load() == '1'"),
         (True, "(): os.stat('../suite/data/stamp')", "(): open(HERE / 'data/stamp', 'w').close()"),
         (True, "(): (HERE / 'app.lock').touch()", "(): assert not os.path.exists('./app.lock')"),
+        (True, "(): save()", "(): attempt = dispatch('rates.csv')"),
         (False, "(): load()", "(): load()"),
         (False, "(tmp_path): save()", "(): 'other.csv'"),
         (False, "(): save()", "(tmp_path): tmp_path / 'rates.csv'"),
