@@ -77,3 +77,18 @@ fn leaked_variable_and_deleted_file_fail_later_tests() {
     };
     suite.muster(&["--slots", "4"]).exits(1).says("4 selected = 2 passed + 2 failed");
 }
+
+#[test]
+fn file_of_a_later_test_does_not_repair_a_failure() {
+    for more in [&[][..], &["--no-fork"]] {
+        let Some(suite) = Suite::new(&[
+            ("test_a.py", "import os, time\ndef test_waits():\n    while not os.path.isdir('ran'): time.sleep(0.01)\n"),
+            ("test_b.py", "import os\ndef test_needs(): os.stat('rates.csv')\n"),
+            ("test_c.py", "import os\ndef test_makes(): open('rates.csv', 'w').close(); os.mkdir('ran')\n"),
+        ]) else {
+            return;
+        };
+        let run = suite.muster(&[&["--slots", "2"], more].concat());
+        run.exits(1).says("3 selected = 2 passed + 1 failed").says("a later test has changed rates.csv");
+    }
+}

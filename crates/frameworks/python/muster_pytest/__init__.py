@@ -48,6 +48,8 @@ run: tests may have changed either.
     whole.py        executes all tests in the process that has loaded them
     checks.py       which failures are checked
     repairs.py      ... and which count although the check has passed
+    inputs.py       ... because a later test has changed a file
+    tree.py         ... and the files that are searched for that
     repeater.py     runs the earlier tests for a check
     attempts.py     ... without recording them again
     sequence.py     whether tests ran in the order of the listing

@@ -61,12 +61,15 @@ class Checks:
         """Asks for the check without running the test, which could overwrite the files of its failure."""
         return {**UNFINISHED, "may_stop": bool(self.context.failures_max)}
 
+    def note_repeats(self, entry: Entry) -> None:
+        self.repairs.inputs.note_repeats(self.sequence.positions[entry["item"]])
+
     def note_start(self, entry: Entry, start_s: float) -> None:
         self.sequence.add(entry["item"])
         self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.traces.begin(start_s)
         if self.sequence.board.doubted[self.sequence.last]:
-            self.repairs.watch(self.sequence.last)
+            self.repairs.watch(self.sequence.last, self.sequence.board.groups)
 
     def reports_that_count(self, item: pytest.Item, reports: list[pytest.TestReport]) -> list[pytest.TestReport]:
         first = self.repairs.first_failure(item, has_failed=any(report.failed for report in reports))
@@ -118,6 +121,9 @@ class Checks:
             may_watch = "doubtful" not in result and not is_known and entry.get("others") and self.context.directory
             folders = {str(self.config.invocation_params.dir), str(item.path.parent)}
             if may_watch and self.overwrites.are_beside(folders, name, seconds):
+                result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
+            if "doubtful" in result and self.repairs.inputs.at_risk(self.sequence.last):
+                # Later tests must not change its files during the check.
                 result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
             if "doubtful" in result and self.context.failures_max:
                 result["may_stop"] = True

@@ -74,6 +74,7 @@ class Coupled:
     def __init__(self, files: dict[pytest.Item, str]) -> None:
         self.alone: set[str] = set()
         self.joined: set[str] = set()
+        self.shared: list[fixed_files.Shared] = []
         self.empty: dict[int, set[str]] = {}
         self.fixtures: dict[int, Fixture] = {}
         self.setups: dict[int, set[str]] = {}
@@ -112,8 +113,10 @@ class Coupled:
         callees = Callees({str(path.parent) for path in {file: item.path for item, _, file in items}.values()})
         tests = surroundings.describe(items, callees)
         leaking = leaks.Leaks([test for test in tests if sizes[test.file] <= limits.LEAK_TESTS_MAX], callees).coupled()
-        found = ((leaking, limits.LEAK_TESTS_MAX), (fixed_files.coupled(tests, callees), limits.FILE_TESTS_MAX))
-        return [names for sets, most in found for names in sets if sum(map(sizes.__getitem__, names)) <= most]
+        shared = fixed_files.shared(tests, callees)
+        self.shared = [each for each in shared if sum(map(sizes.__getitem__, each.test_files())) <= limits.FILE_TESTS_MAX]
+        small = [names for names in leaking if sum(map(sizes.__getitem__, names)) <= limits.LEAK_TESTS_MAX]
+        return small + [each.test_files() for each in self.shared]
 
     def look_at(self, item: pytest.Function, info: Any, file: str) -> set[str]:
         """Notes whether the test shares a variable. Returns the fixed files that it or its fixtures write."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections import defaultdict
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from muster_pytest import limits, stores
 
@@ -27,6 +27,17 @@ PRIVATE = re.compile(r"tmp|(?<!at)temp(?!late)|isolated|chdir|pytester|testdir|w
 BACKUP = re.compile(r"[._-](bak|backup|orig|old|save|saved)$")
 FILE_NAME = re.compile(r"[\w./-]*\w\.[a-z]\w{0,6}")
 PATH = re.compile(r"\w[\w./-]*/\w[\w-]*")
+
+
+class Shared(NamedTuple):
+    """A file that several tests name. Those that change it are not among the readers."""
+
+    path: str
+    readers: list[Test]
+    writers: list[Test]
+
+    def test_files(self) -> set[str]:
+        return {test.file for test in self.readers + self.writers}
 
 
 def is_private(function: FunctionType) -> bool:
@@ -69,8 +80,8 @@ def is_same(one: str, other: str) -> bool:
     return longer.endswith(shorter)
 
 
-def coupled(tests: list[Test], callees: Callees) -> Iterator[set[str]]:
-    """Sets of test files that must share a process. The order is no matter: a later test may have run first."""
+def shared(tests: list[Test], callees: Callees) -> Iterator[Shared]:
+    """Files whose tests must share a process. The order is no matter: a later test may have run first."""
     around = {each: callees.reached(each.functions) for each in {test.around for test in tests}}
     changed = {function: changed_by(function) for function in set().union(*around.values(), *(test.functions for test in tests))}
     by_name: dict[str, set[str]] = defaultdict(set)
@@ -81,16 +92,17 @@ def coupled(tests: list[Test], callees: Callees) -> Iterator[set[str]]:
         paths = {path for text in stores.texts_of(function) for path in by_name.get(text.rpartition("/")[2], ()) if is_same(text, path)}
         if paths and not is_private(function):
             named[function] = paths
-    users: dict[str, list[Test]] = defaultdict(list)
+    files = {path: Shared(path, [], []) for path in set().union(*named.values())}
     written: set[str] = set()
     for test in tests if named else ():
         functions = named.keys() & (*test.functions, *around[test.around])
         if functions and not has_own_directory(test):
-            written.update(*map(changed.__getitem__, functions))
+            own = set().union(*map(changed.__getitem__, functions))
+            written |= own
             for path in set().union(*map(named.__getitem__, functions)):
-                users[path].append(test)
-    groups = ({test.file for test in users[path]} for path in written if len(users[path]) > 1)
-    return (files for files in groups if len(files) <= limits.FILE_USERS_MAX)
+                (files[path].writers if any(is_same(path, each) for each in own) else files[path].readers).append(test)
+    found = map(files.__getitem__, sorted(written))
+    return (each for each in found if len(each.readers + each.writers) > 1 and len(each.test_files()) <= limits.FILE_USERS_MAX)
 
 
 def has_own_directory(test: Test) -> bool:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import child, journal
+from muster_pytest.inputs import KEY, Input
 
 if TYPE_CHECKING:
     import pytest
@@ -32,6 +33,7 @@ def leave(config: pytest.Config, context: Context, names: list[str]) -> None:
         "inputs": inputs,
         "basetemp": str(context.basetemp or ""),
         "names": names,
+        "shared_files": [(each.path, [*each.readers], [*each.writers]) for each in config.stash.get(KEY, [])],
         "all": journal.wants_all(config),
         "failing": journal.names_known_to_fail(config),
     }
@@ -49,6 +51,7 @@ class Given:
             with open(path, "rb") as file:
                 found = pickle.load(file)
         self.names: list[str] = found.get("names", [])
+        config.stash[KEY] = [Input(path, *map(frozenset, users)) for path, *users in found.get("shared_files", [])]
         self.wants_all: bool | None = found.get("all")
         inputs = found.get("inputs", [])
         own = inputs[context.slot] if context.slot < len(inputs) else {}

@@ -38,8 +38,10 @@ SAMPLE_TRACES_S = 2.0
 SAMPLE_OTHERS_S = 0.3
 # Globals that are looked at after each test.
 TRACED_GLOBALS_MAX = 500
-# Directory entries that are searched for files which a failed test has written.
+# Directory entries that are searched for files which tests have changed.
 REPAIR_ENTRIES_MAX = 20_000
+# A larger file that a failed test reads is compared by the time of its last change, not by its content.
+INPUT_BYTES_MAX = 16 << 20
 # After a failure beside changed files: how long a runner watches whether others overwrite them, and how often.
 OVERWRITE_WAIT_MS = 500
 OVERWRITE_WAITS_MAX = 3

@@ -7,7 +7,7 @@ import pytest
 from _pytest.compat import get_real_func
 from _pytest.unittest import TestCaseFunction
 
-from muster_pytest import limits, order, outcome, reordered, scopes, wire
+from muster_pytest import inputs, limits, order, outcome, reordered, scopes, wire
 
 
 def clean(text):
@@ -62,10 +62,14 @@ class Listing:
             name = f"{nodeid} #{number}"
         self.tests[name] = test
 
-    def rows(self):
-        known, files = scopes.Scopes(), {}
+    def groups(self) -> dict[pytest.Item, str]:
         found = (reordered.remembered(self.config, key) for key in (reordered.FILES, reordered.BEHIND_ALL))
-        ordered = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)], *found)
+        ordered, shared = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)], *found)
+        self.config.stash[inputs.KEY] = inputs.of(shared, [*self.tests.values()])
+        return ordered
+
+    def rows(self):
+        known, files, ordered = scopes.Scopes(), {}, self.groups()
         for name, test in self.tests.items():
             if isinstance(test, Stand):
                 row = {"item": name, "file": test.file, "line": test.line, "scope": "function", "class": "", "mark": ""}

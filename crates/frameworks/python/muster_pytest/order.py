@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import re
+from typing import TYPE_CHECKING
 
 import pytest
 from _pytest.doctest import DoctestItem
 
 from muster_pytest.coupled import Coupled
+
+if TYPE_CHECKING:
+    from muster_pytest.fixed_files import Shared
 
 # Of pytest-order, pytest-ordering, pytest-dependency, pytest-depends, and of the recipe for "incremental" in pytest's docs.
 MARKS = frozenset(("order", "run", "dependency", "depends", "incremental"))
@@ -19,8 +23,10 @@ NAMING = ("before", "after", "on", "depends")
 SESSION = "order"
 
 
-def groups(items: list[pytest.Item], whole_files: set[str], behind_all: set[str]) -> dict[pytest.Item, str]:
-    """The group of each test that has one. A mark speaks for all tests of its file: those without one may build on it."""
+def groups(items: list[pytest.Item], whole_files: set[str], behind_all: set[str]) -> tuple[dict[pytest.Item, str], list[Shared]]:
+    """The group of each test that has one, and the files that tests of a group share.
+
+    A mark speaks for all tests of its file: those without one may build on it."""
     found = Found()
     found.files = {file: file for file in whole_files}
     if behind_all:
@@ -34,9 +40,9 @@ def groups(items: list[pytest.Item], whole_files: set[str], behind_all: set[str]
     found.files = {file: file for file in coupled.alone} | found.files | dict.fromkeys(coupled.joined, SESSION)
     join_sets(found.files, coupled.sets)
     if not (found.files or found.classes):
-        return {}
+        return {}, []
     groups = {item: found.files.get(file_of(item)) or found.classes.get(item, "") for item in items}
-    return {item: group for item, group in groups.items() if group}
+    return {item: group for item, group in groups.items() if group}, coupled.shared
 
 
 def join_sets(groups: dict[str, str], sets: list[set[str]]) -> None:

@@ -8,41 +8,24 @@ import pickle
 import stat
 import sys
 import time
-from collections import deque
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import gathering, journal, limits, stores
+from muster_pytest import gathering, journal, stores
+from muster_pytest.inputs import Inputs, States
+from muster_pytest.tree import IGNORED, files_below, roots_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Sequence
 
     import pytest
 
 # Tests replace these.
-_file, _stat, _scan, _unlink, _getcwd = open, os.stat, os.scandir, os.unlink, os.getcwd
+_file, _stat, _unlink, _getcwd = open, os.stat, os.unlink, os.getcwd
 _clock, _now = time.clock_gettime, time.CLOCK_REALTIME
 # The kernel stamps files with a clock that is up to this much behind.
 STAMP_LAG_S = 0.01
 STARTS = frozenset(("subprocess.Popen", "os.system", "os.posix_spawn"))
 QUESTIONS = frozenset(("exists", "isfile", "is_file"))
-# Caches and installed packages.
-IGNORED = frozenset(("__pycache__", ".pytest_cache", ".hypothesis", ".git", ".muster", "site-packages", "node_modules"))
-
-
-def files_below(root: str) -> Iterator[str]:
-    """The nearest ones first, without hidden ones."""
-    folders, left = deque([root]), limits.REPAIR_ENTRIES_MAX
-    while folders and left > 0:
-        # What cannot be listed is not a test's to write either.
-        with contextlib.suppress(OSError), _scan(folders.popleft()) as entries:
-            for entry in (entry for entry in entries if entry.name not in IGNORED and not entry.name.startswith(".")):
-                left -= 1
-                if entry.is_dir(follow_symlinks=False):
-                    folders.append(entry.path)
-                else:
-                    yield entry.path
-    if folders:
-        sys.stderr.write(f"muster: searched only {limits.REPAIR_ENTRIES_MAX} files for those that the failed attempt has written\n")
 
 
 def was_read(path: str) -> bool:
@@ -67,7 +50,8 @@ class Repairs:
 
     def __init__(self, config: pytest.Config, directory: str) -> None:
         self.config, self.directory = config, directory
-        self.roots = tuple({os.path.join(root, "") for root in (config.rootpath, config.invocation_params.dir)})
+        self.roots = roots_of(config)
+        self.inputs = Inputs(config)
         self.has_hook = self.has_child = False
         # Of the failed attempt, while its test is checked.
         self.reports: list[dict[str, Any]] = []
@@ -77,6 +61,8 @@ class Repairs:
         self.problem = ""
         # Files that were written during the failed attempt, and that the check has read.
         self.found: set[str] = set()
+        # A file of the checked test that a later test has changed since the failure.
+        self.changed_later = ""
 
     def path(self, position: int) -> str:
         return f"{self.directory}/{position}.failure"
@@ -86,23 +72,26 @@ class Repairs:
         now = _clock(_now)
         stop = max((getattr(report, "stop", now) for report in reports if report.failed), default=now)
         data = [self.config.hook.pytest_report_to_serializable(config=self.config, report=report) for report in reports]
+        # The test may have set the clock of its reports.
+        began, ended = now - seconds - STAMP_LAG_S, stop if now - seconds < stop < now else now
         with _file(self.path(position), "wb") as file:
-            # The test may have set the clock of its reports.
-            file.write(journal.encode((now - seconds - STAMP_LAG_S, stop if now - seconds < stop < now else now, collided, data)))
+            file.write(journal.encode((began, ended, collided, data, self.inputs.states(position))))
 
     def forget(self, position: int) -> None:
         # What stays is removed with the output of the run.
         with contextlib.suppress(OSError):
             _unlink(self.path(position))
 
-    def watch(self, position: int) -> None:
+    def watch(self, position: int, groups: Sequence[int]) -> None:
         """Call before the check of a test whose failure was kept."""
+        states: dict[str, States] = {}
         try:
             with _file(self.path(position), "rb") as file:
-                self.began, self.ended, self.collided, self.reports = pickle.load(file)
+                self.began, self.ended, self.collided, self.reports, states = pickle.load(file)
         except Exception as error:  # noqa: BLE001 - damaged data can raise anything.
             self.problem = f"it failed before its check, and muster cannot read that failure: {error}"
         self.found, self.has_child = set(), False
+        self.changed_later = self.inputs.changed_later(position, states, groups) if states else ""
         if self.reports and not self.has_hook:
             # It slows the process down for good, so only checks get it.
             sys.addaudithook(self.note_event)
@@ -134,7 +123,11 @@ class Repairs:
             self.found.update(filter(self.is_of_failure, looked_for(item)))
         if self.has_child:
             self.found.update(path for root in self.roots for path in files_below(root) if self.is_of_failure(path) and was_read(path))
-        return [self.config.hook.pytest_report_from_serializable(config=self.config, data=data) for data in reports if self.found]
+        if self.changed_later:
+            sys.stderr.write(f"muster: this test passes now, but a later test has changed {self.changed_later}. So its failure counts.\n")
+        elif not self.found:
+            return []
+        return [self.config.hook.pytest_report_from_serializable(config=self.config, data=data) for data in reports]
 
     def may_be_of_others(self) -> bool:
         """An earlier test may have written the files at that moment. It would write them again in a new process."""

@@ -30,6 +30,7 @@ class Repeater:
     def run_before(self, entry: Entry, item: pytest.Item) -> None:
         runner, option = self.runner, self.runner.config.option
         before = runner.checks.missing_before(entry)
+        runner.checks.note_repeats(entry)
         # Until its result is sent, the time limit of the last test runs on.
         runner.connection.flush()
         runner.tear_down_before(before[0][1] if before else item)
