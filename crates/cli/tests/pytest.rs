@@ -298,7 +298,7 @@ def test_a(n):
     let muster = suite.start("first", &["--slots", "1", "--run-id", "r"]);
     until(|| sandbox.lines("effects").contains(&"3".to_owned()), || muster.stdout() + &muster.stderr());
     muster.kill();
-    let muster = suite.start("again", &["--slots", "1", "--run-id", "r"]);
+    let muster = suite.start("again", &["--slots", "2", "--run-id", "r"]);
     // The killed process may still be exiting. What it reads from the fifo does not reach any other process.
     let begun = || sandbox.lines("effects").iter().filter(|line| *line == "3").count();
     until(|| begun() == 2, || muster.stdout() + &muster.stderr());

@@ -421,3 +421,26 @@ def test_buy():
     done.says("passed in pytest's: test_d.py::test_buy");
     assert_eq!(suite.sandbox.lines("opened").len(), 1);
 }
+
+/// The slow class has more tests than a worker can hold, so the worker cannot restore their order.
+#[test]
+fn history_does_not_reorder_a_large_suite_on_one_slot() {
+    let text = "\
+import time, pytest
+from shop import shelf
+
+def test_first(): assert not shelf()
+
+class TestMany:
+    def test_slow(self):
+        shelf().append('bread')
+        time.sleep(2.2)
+
+    @pytest.mark.parametrize('number', range(4100))
+    def test_quick(self, number): pass
+";
+    let Some(suite) = Suite::new(&[SHOP, ("test_shop.py", text)]) else { return };
+    for _ in 0..2 {
+        suite.muster(&["--slots", "1"]).exits(0).says("4102 selected = 4102 passed");
+    }
+}

@@ -75,6 +75,9 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
                     tasks.truncate(specs.len());
                 }
             }
+            if matches!(source, Source::Pytest(_)) {
+                pytest::keep_groups(&mut tasks, &specs);
+            }
             resume::refuse_another(&run, &draft.open, &mut tasks, &specs)?;
             if resume::is_over(&run) {
                 return Ok(Prepared::Show(Box::new(run)));
@@ -116,7 +119,10 @@ async fn choose(
     let ((tasks, missing), headline) = match source {
         Source::Commands(_) => ((earlier, Vec::new()), headline),
         Source::Programs(_) => (programs::still_there(earlier, listed), headline),
-        Source::Pytest(_) => (pytest::still_there(earlier, &listed), format!("{headline} · {}", selected.headline)),
+        Source::Pytest(_) => (
+            pytest::still_there(earlier, &listed, draft.options().groups_pinned),
+            format!("{headline} · {}", selected.headline),
+        ),
     };
     (selected.tasks, selected.headline) = (tasks, headline);
     rules.quarantine(&mut selected.tasks);

@@ -68,8 +68,8 @@ class Listing:
         self.config.stash[inputs.KEY] = inputs.of(shared, [*self.tests.values()])
         return ordered
 
-    def rows(self):
-        known, files, ordered = scopes.Scopes(), {}, self.groups()
+    def rows(self, whole: bool):
+        known, files, ordered = scopes.Scopes(), {}, {} if whole else self.groups()
         for name, test in self.tests.items():
             if isinstance(test, Stand):
                 row = {"item": name, "file": test.file, "line": test.line, "scope": "function", "class": "", "mark": ""}

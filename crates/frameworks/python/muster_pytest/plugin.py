@@ -252,11 +252,11 @@ class Plugin:
             more |= written.header(session.config, bool(listing.one_process))
         listing.lines += self.twins.lines()
         capture.flush()
-        listener.send(listing.header(self.wishes) | more | {"printed_bytes": os.fstat(1).st_size})
+        listener.send(listing.header(self.wishes) | more | {"whole": self.whole, "printed_bytes": os.fstat(1).st_size})
         tests = 0
         if not failed:
             tests = len(listing.tests)
-            listener.send_rows(listing.rows())
+            listener.send_rows(listing.rows(self.whole))
         problems = list(listing.problems()) if failed else []
         for problem in problems:
             listener.send(problem)

@@ -7,6 +7,9 @@ use muster_proto::limits::WHOLE_GROUP_MIN;
 
 use super::listing::{Item, Scope};
 
+/// Group of all tests with [`GroupBy::Suite`].
+pub const SUITE_GROUP: u32 = WHOLE_GROUP_MIN + 1;
+
 /// Value of `--group-by`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GroupBy {
@@ -147,7 +150,7 @@ mod tests {
         assert_eq!(GroupBy::Auto.or_as_distributed("loadscope"), GroupBy::Class);
         assert_eq!(GroupBy::None.or_as_distributed("loadscope"), GroupBy::None);
         assert_eq!(GroupBy::Auto.or_as_distributed("worksteal"), GroupBy::Auto);
-        assert_eq!(groups(&items(), GroupBy::Suite), [WHOLE_GROUP_MIN + 1; 9]);
+        assert_eq!(groups(&items(), GroupBy::Suite), [SUITE_GROUP; 9]);
         assert!(GroupBy::File.is_pinned() && !GroupBy::Auto.is_pinned() && !GroupBy::None.is_pinned());
     }
 }

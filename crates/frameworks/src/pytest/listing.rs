@@ -69,6 +69,9 @@ pub struct Header {
     /// Reason why all tests must run in one process, in their order. Empty if that is not necessary.
     #[serde(deserialize_with = "or_default")]
     pub one_process: String,
+    /// True if the listing process will run all tests itself, as with one slot. It then looks for no groups.
+    #[serde(deserialize_with = "or_default")]
+    pub whole: bool,
     /// Digest of the names, without numbers that may differ each time. Empty if the listing process keeps the suite.
     #[serde(deserialize_with = "or_default")]
     pub shape: String,

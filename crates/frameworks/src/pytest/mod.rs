@@ -19,7 +19,7 @@ pub mod python;
 mod spec;
 mod tasks;
 
-pub use group::GroupBy;
+pub use group::{GroupBy, SUITE_GROUP};
 pub use load_error::load_error;
 pub use plugin::{PLUGIN, install};
 pub use spec::{

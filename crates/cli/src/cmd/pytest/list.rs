@@ -1,6 +1,5 @@
 //! Lists the tests of a pytest suite as tasks, here or on a worker.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -53,7 +52,9 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
         true => request.group_by.or_as_distributed(&header.dist),
         false => GroupBy::Suite,
     };
-    let tasks = pytest::tasks(items, group_by).map_err(|error| Failure::collect(error.to_string()))?;
+    // Only the tests of one group are leased in the listed order, whatever their history says.
+    let tasks = pytest::tasks(items, if header.whole { GroupBy::Suite } else { group_by })
+        .map_err(|error| Failure::collect(error.to_string()))?;
     let mut headline = verdict::collected(&collected, &done);
     let is_whole_list = matches!(draft.goal, Goal::Run { .. });
     let writes = plan_end(draft, header).await?;
@@ -148,13 +149,6 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
     collected
 }
 
-/// Returns the tasks of an earlier run whose tests are listed, and the names of the missing ones.
-pub(crate) fn still_there(tasks: Vec<TaskSpec>, listed: &[TaskSpec]) -> (Vec<TaskSpec>, Vec<String>) {
-    let items: BTreeSet<&str> = listed.iter().map(|task| task.item.as_str()).collect();
-    let (there, gone): (Vec<_>, Vec<_>) = tasks.into_iter().partition(|task| items.contains(task.item.as_str()));
-    (there, gone.iter().map(|task| sanitise::line(&task.name).into_owned()).collect())
-}
-
 /// Applies a listing to the reports and to the end of the run. If there is no test to run, the reports say why.
 async fn accept(follow: &mut Follow<'_>, listing: &Listing, options: &RunOptions) -> Result<Done, Failure> {
     let forks = options.runner.as_ref().is_some_and(|spec| spec.fork);
@@ -194,13 +188,6 @@ fn context_of(run_id: &str, options: &RunOptions) -> RunContext {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn rerun_names_missing_tests() {
-        let task = |name: &str, group| TaskSpec { name: name.into(), item: name.into(), group, ..Default::default() };
-        let (there, gone) = still_there(vec![task("a", 7), task("gone\u{1b}", 7)], &[task("a", 1), task("new", 1)]);
-        assert_eq!((there, gone), (vec![task("a", 7)], vec!["gone\\x1b".to_owned()]));
-    }
 
     #[test]
     fn junit_path_maps_to_submitter() {

@@ -6,6 +6,7 @@ mod child;
 mod collect;
 pub(crate) mod collected;
 mod deaths;
+mod earlier;
 mod ends;
 mod joint;
 mod list;
@@ -17,6 +18,7 @@ mod suite;
 mod verdict;
 
 pub(crate) use cache::Cache;
+pub(super) use earlier::{keep_groups, still_there};
 pub(crate) use ends::SessionEnds;
-pub(super) use list::{Request, list_for, still_there};
+pub(super) use list::{Request, list_for};
 pub(crate) use loaded::Loaded;
