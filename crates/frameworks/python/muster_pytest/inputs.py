@@ -48,7 +48,6 @@ def of(shared: list[Shared], tests: list[object]) -> list[Input]:
     return [
         Input(each.path, *(frozenset(at for test in users for at in positions[id(test.item._fixtureinfo)]) for users in each[1:]))
         for each in shared
-        if each.readers
     ]
 
 
@@ -73,10 +72,12 @@ class Inputs:
     def __init__(self, config: pytest.Config) -> None:
         self.all, self.roots = config.stash.get(KEY, []), tree.roots_of(config)
         self.before_repeats: dict[str, States] = {}
+        # Files of the checked test that later tests have changed, as they were before the check. None if they were deleted.
+        self.changed: dict[str, State | None] = {}
 
     def at_risk(self, position: int) -> list[Input]:
-        """The files that this test only reads, and that a later one changes."""
-        return [each for each in self.all if position in each.readers and max(each.writers) > position]
+        """The files that this test names, and that a later one changes."""
+        return [each for each in self.all if (position in each.readers or position in each.writers) and max(each.writers) > position]
 
     def states(self, position: int) -> dict[str, States]:
         """Tests often join a name to a directory that only they know, so all files of that name count."""
@@ -92,16 +93,21 @@ class Inputs:
         """Call before earlier tests are repeated for a check. What they change is as in pytest."""
         self.before_repeats = self.states(position) | self.before_repeats
 
-    def changed_later(self, position: int, at_failure: dict[str, States], groups: Sequence[int]) -> str:
-        """A file that a later test has changed since the failure; empty if there is none. `groups` is 0 for tests that have not run."""
-        now = self.states(position)
+    def watch(self, position: int, at_failure: dict[str, States], groups: Sequence[int]) -> None:
+        """Call just before a check. `groups` is 0 for tests that have not run."""
+        now, self.changed = self.states(position), {}
         for each in self.at_risk(position):
             # A writer in another process may have been the cause of the failure.
             if {groups[writer] for writer in each.writers} - {0} != {groups[position]}:
                 continue
             first, last = at_failure.get(each.path, {}), now[each.path]
-            for file in sorted(first.keys() | last.keys()):
+            # A writer may have failed before it could delete its own file.
+            for file in last if position in each.writers else first | last:
                 is_repeated = self.before_repeats.get(each.path, last).get(file) != last.get(file)
                 if not (is_repeated or is_equal(first.get(file), last.get(file))):
-                    return min((file.removeprefix(root) for root in self.roots), key=len)
-        return ""
+                    self.changed[file] = last.get(file)
+
+    def changed_later(self) -> str:
+        """A file that a later test has changed and the check has not; empty if there is none."""
+        file = min((file for file, state in self.changed.items() if state in (None, state_of(file))), default="")
+        return min((file.removeprefix(root) for root in self.roots), key=len)

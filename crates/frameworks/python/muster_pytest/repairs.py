@@ -61,8 +61,6 @@ class Repairs:
         self.problem = ""
         # Files that were written during the failed attempt, and that the check has read.
         self.found: set[str] = set()
-        # A file of the checked test that a later test has changed since the failure.
-        self.changed_later = ""
 
     def path(self, position: int) -> str:
         return f"{self.directory}/{position}.failure"
@@ -91,7 +89,7 @@ class Repairs:
         except Exception as error:  # noqa: BLE001 - damaged data can raise anything.
             self.problem = f"it failed before its check, and muster cannot read that failure: {error}"
         self.found, self.has_child = set(), False
-        self.changed_later = self.inputs.changed_later(position, states, groups) if states else ""
+        self.inputs.watch(position, states, groups)
         if self.reports and not self.has_hook:
             # It slows the process down for good, so only checks get it.
             sys.addaudithook(self.note_event)
@@ -123,8 +121,8 @@ class Repairs:
             self.found.update(filter(self.is_of_failure, looked_for(item)))
         if self.has_child:
             self.found.update(path for root in self.roots for path in files_below(root) if self.is_of_failure(path) and was_read(path))
-        if self.changed_later:
-            sys.stderr.write(f"muster: this test passes now, but a later test has changed {self.changed_later}. So its failure counts.\n")
+        if changed := self.inputs.changed_later():
+            sys.stderr.write(f"muster: this test passes now, but a later test has changed {changed}. So its failure counts.\n")
         elif not self.found:
             return []
         return [self.config.hook.pytest_report_from_serializable(config=self.config, data=data) for data in reports]

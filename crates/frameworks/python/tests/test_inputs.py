@@ -28,6 +28,7 @@ def check(suite, keeper):
     ("body", "later"),
     [
         (NEEDS, MAKES),
+        (f"{NEEDS}; (DATA / 'log').touch()", MAKES),
         ("assert (DATA / 'old.txt').read_text() == '2', 'first'", "(DATA / 'old.txt').write_text('2')"),
         ("assert not (DATA / 'old.txt').exists(), 'first'", "os.remove('data/old.txt')"),
     ],
@@ -41,6 +42,12 @@ def test_the_first_failure_counts(check, body, later):
 def test_a_restored_file_does_not_undo_a_pass(check):
     result, _ = check("(DATA / 'old.txt').read_text(); sys.shop", "(DATA / 'old.txt').write_text('1')", "vars(sys)['sh' + 'op'] = 1")
     assert result["outcome"] == "passed"
+
+
+@pytest.mark.parametrize(("end", "later"), [("", MAKES), ("os.remove('data/new.txt')", "os.remove('data/new.txt')")])
+def test_the_test_may_write_the_file_itself(check, end, later):
+    body = f"(DATA / 'new.txt').write_text('own'); sys.shop; {end}"
+    assert check(body, later, "vars(sys)['sh' + 'op'] = 1")[0]["outcome"] == "passed"
 
 
 def test_a_repeated_test_may_write_the_file(check):
