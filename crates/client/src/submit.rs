@@ -2,12 +2,14 @@
 //! that already holds some chunks reports which one is missing and how many tasks it has, and those are not sent again.
 //! Tasks that become known one after another are added as they come ([`Growing`]).
 //!
-//! The same tasks always give the same chunks, because [`Chunks`] cuts only by encoded size and count. So two clients
+//! The same tasks always give the same chunks, because [`Chunks`] cuts only by size, count and group. So two clients
 //! that submit the same run do not disturb each other.
+
+use std::collections::VecDeque;
 
 use crate::submit_link::Link;
 use muster_proto::Message;
-use muster_proto::limits::{ADD_TASKS_BYTES_MAX, RUN_TASKS_MAX, TASK_SPEC_BYTES_MAX};
+use muster_proto::limits::{ADD_TASKS_BYTES_MAX, RUN_TASKS_MAX, TASK_SPEC_BYTES_MAX, WHOLE_GROUP_MIN};
 use muster_proto::v1::{AddTasks, OpenRun, OpenRunReply, SealRun, TaskSpec};
 
 use crate::adding::Adding;
@@ -140,26 +142,27 @@ impl<'a> Growing<'a> {
 struct Chunks<I> {
     run_id: String,
     tasks: I,
-    /// A task that did not fit into the previous chunk.
-    left_over: Option<TaskSpec>,
+    /// Tasks that did not fit into the previous chunk.
+    left_over: VecDeque<TaskSpec>,
     next_seq: u32,
     taken: u32,
 }
 
 impl<I: Iterator<Item = TaskSpec>> Chunks<I> {
     fn new(run_id: &str, tasks: I) -> Self {
-        Self { run_id: run_id.to_owned(), tasks, left_over: None, next_seq: 0, taken: 0 }
+        Self { run_id: run_id.to_owned(), tasks, left_over: VecDeque::new(), next_seq: 0, taken: 0 }
     }
 
     /// Returns the next chunk, never empty.
     fn next_chunk(&mut self) -> Result<Option<AddTasks>, SubmitError> {
         let mut chunk = AddTasks { run_id: self.run_id.clone(), seq: self.next_seq, tasks: Vec::new() };
         let mut bytes = chunk.encoded_len() + FIELD_BYTES;
-        while chunk.tasks.len() < CHUNK_TASKS_MAX {
-            let Some(task) = self.left_over.take().or_else(|| self.tasks.next()) else { break };
+        while let Some(task) = self.left_over.pop_front().or_else(|| self.tasks.next()) {
             let task_bytes = self.checked_len(&task, chunk.tasks.len())?;
-            if !chunk.tasks.is_empty() && bytes + task_bytes + FIELD_BYTES > ADD_TASKS_BYTES_MAX {
-                self.left_over = Some(task);
+            let is_full =
+                chunk.tasks.len() == CHUNK_TASKS_MAX || bytes + task_bytes + FIELD_BYTES > ADD_TASKS_BYTES_MAX;
+            if is_full && !chunk.tasks.is_empty() {
+                self.cut_before(task, &mut chunk.tasks);
                 break;
             }
             bytes += task_bytes + FIELD_BYTES;
@@ -174,6 +177,15 @@ impl<I: Iterator<Item = TaskSpec>> Chunks<I> {
             return Err(SubmitError::TooManyTasks { max: RUN_TASKS_MAX });
         }
         Ok(Some(chunk))
+    }
+
+    /// Keeps a task for the next chunk, with the first tasks of its group. Otherwise a test program could start
+    /// without its last tests.
+    fn cut_before(&mut self, task: TaskSpec, chunk: &mut Vec<TaskSpec>) {
+        let last = chunk.iter().rposition(|other| other.group != task.group || task.group < WHOLE_GROUP_MIN);
+        for moved in chunk.drain(last.map_or(chunk.len(), |at| at + 1)..).chain([task]).rev() {
+            self.left_over.push_front(moved);
+        }
     }
 
     fn checked_len(&self, task: &TaskSpec, in_chunk: usize) -> Result<usize, SubmitError> {
@@ -248,6 +260,14 @@ mod tests {
     fn many_small_tasks_are_cut_by_count() {
         let chunks = all((0..CHUNK_TASKS_MAX + 1).map(|n| task(&n.to_string(), 1)).collect());
         assert_eq!(chunks.iter().map(|chunk| chunk.tasks.len()).collect::<Vec<_>>(), [CHUNK_TASKS_MAX, 1]);
+    }
+
+    #[test]
+    fn whole_group_is_cut_only_if_it_fills_a_chunk() {
+        let member = |n: u32| TaskSpec { group: WHOLE_GROUP_MIN + u32::from(n >= 7), ..task(&n.to_string(), 100_000) };
+        let chunks = all((0..20).map(member).collect());
+        assert_eq!(chunks.iter().map(|chunk| chunk.tasks.len()).collect::<Vec<_>>(), [7, 10, 3]);
+        assert!(chunks.into_iter().flat_map(|chunk| chunk.tasks).eq((0..20).map(member)));
     }
 
     #[test]
