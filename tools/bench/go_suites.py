@@ -4,14 +4,15 @@
     tools/bench/go_suites.py [--muster PATH] [--rounds 5] [--work DIR] [SUITE ...]
 
 Suites: text (golang.org/x/text, from Debian's package golang-golang-x-text-dev), dominated (a module that is made here: one
-package of eight tests that compute for half a second each, and three small ones). Nothing is cached between runs but what
-was compiled: `go test -count=1`. Counts that differ from go test's are an error. Needs Go. Everything it makes is under
---work.
+package of eight tests that compute for half a second each, and three small ones), uneven (a package of many tests that wait,
+and five shorter ones), many (9,000 empty tests). Nothing is cached between runs but what was compiled: `go test -count=1`.
+Counts that differ from go test's are an error. Needs Go. Everything it makes is under --work.
 """
 
 import re
 import shutil
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 import common
@@ -19,7 +20,7 @@ import common
 TEXT = Path("/usr/share/gocode/src/golang.org/x/text")
 GO, MUSTER = "go test -count=1 ./...", "muster"
 # At most so many times go test's time.
-LIMITS = {"text": 1.0, "dominated": 1.0}
+LIMITS = {"text": 1.0, "dominated": 1.0, "uneven": 1.0, "many": 1.0}
 WORK = """package big
 
 import "testing"
@@ -52,7 +53,20 @@ def make_dominated(at: Path) -> None:
         (at / name / "small_test.go").write_text(f'package {name}\n\nimport "testing"\n\nfunc TestSmall(t *testing.T) {{}}\n')
 
 
-MAKE = {"text": make_text, "dominated": make_dominated}
+def make_waiting(at: Path, sizes: list[int], wait_ms: int) -> None:
+    for number, size in enumerate(sizes):
+        (at / f"p{number}").mkdir(parents=True)
+        tests = "".join(f"func Test{n}(t *testing.T) {{ time.Sleep({wait_ms} * time.Millisecond) }}\n" for n in range(size))
+        (at / f"p{number}/p_test.go").write_text(f'package p\n\nimport ("testing"; "time")\n\n{tests}')
+    (at / "go.mod").write_text("module example.com/waiting\n\ngo 1.17\n")
+
+
+MAKE: dict[str, Callable[[Path], None]] = {
+    "text": make_text,
+    "dominated": make_dominated,
+    "uneven": lambda at: make_waiting(at, [100, *[20] * 5], 150),
+    "many": lambda at: make_waiting(at, [3000] * 3, 0),
+}
 
 
 def run(argv: list[str], at: Path) -> tuple[float, common.Done]:
