@@ -5,6 +5,8 @@
 mod json;
 #[path = "go/output.rs"]
 mod output;
+#[path = "go/sizes.rs"]
+mod sizes;
 mod support;
 
 use std::collections::BTreeMap;

@@ -122,7 +122,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
     let held = task.lease()?;
     let spec = task.spec();
     let options = run.options();
-    let batched = !spec.item.is_empty() && options.runner.as_ref().is_some_and(|runner| !runner.programs.is_empty());
+    let batched = !spec.item.is_empty() && run.has_programs();
     let is_doubted = !spec.item.is_empty() && company::needs_check(run, at.index, task);
     let company = match is_doubted {
         true => company::of(run, at.index, &spec.item),

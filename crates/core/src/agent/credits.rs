@@ -9,6 +9,7 @@ use super::limits::{
     AVERAGE_WEIGHT, KEEPER_PER_SLOT_MAX, KEEPER_WORK_US, QUEUE_BATCHED_PER_SLOT_MAX, QUEUE_BATCHED_UNKNOWN_PER_SLOT,
     QUEUE_BATCHED_WORK_US, QUEUE_PER_SLOT_MAX, QUEUE_WORK_US,
 };
+use crate::schedule::is_of_whole_program;
 
 /// Kind of the latest leases. It determines how many leases to request ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +20,11 @@ enum Kind {
     Tests,
     /// Tests of runners that take many at once. The keeper has all of them and decides how to share them out.
     Batches,
+    /// Tests of programs that run whole, each on one slot. A program counts as one lease. None is held in advance,
+    /// because it could not move to a free worker.
+    Programs,
+    /// The same, but they run one at a time. Many take less than a round trip, so one more is requested.
+    SerialPrograms,
 }
 
 /// Estimates for the work that waits in this worker.
@@ -95,6 +101,8 @@ impl Credits {
             Kind::Batches => {
                 (self.slots, QUEUE_BATCHED_UNKNOWN_PER_SLOT, QUEUE_BATCHED_WORK_US, QUEUE_BATCHED_PER_SLOT_MAX)
             }
+            Kind::Programs => return self.slots,
+            Kind::SerialPrograms => return 2,
         };
         let each_us = work.expected_us.or(self.average_us).max(work.held_up_us);
         let queue = match each_us {
@@ -110,6 +118,9 @@ impl Credits {
 
     /// Returns one slot's share of the leases to hold; `None` if the worker takes all that it can get anyway.
     pub(super) fn share_of_slot(&self, work: &Waiting) -> Option<u32> {
+        if matches!(self.kind, Kind::Programs | Kind::SerialPrograms) {
+            return Some(1);
+        }
         (!self.alone).then(|| self.target(work).div_ceil(self.slots.max(1)))
     }
 
@@ -118,10 +129,18 @@ impl Credits {
         self.outstanding = self.outstanding.saturating_sub(u32::try_from(leases.len()).unwrap_or(u32::MAX));
         if !leases.is_empty() {
             self.kind = match leases {
+                leases if leases.iter().any(is_of_whole_program) => Kind::Programs,
                 leases if leases.iter().any(|lease| lease.batched) => Kind::Batches,
                 leases if leases.iter().any(|lease| !lease.item.is_empty()) => Kind::Tests,
                 _ => Kind::Commands,
             };
+        }
+    }
+
+    /// Notes that the programs of the latest leases run one at a time.
+    pub(super) fn are_serial(&mut self) {
+        if self.kind == Kind::Programs {
+            self.kind = Kind::SerialPrograms;
         }
     }
 

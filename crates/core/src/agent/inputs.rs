@@ -82,11 +82,16 @@ impl Agent {
         for context in leases.contexts {
             self.context_uses += 1;
             self.contexts.insert(context.run, self.context_uses);
+            self.serial.retain(|run| self.contexts.contains_key(run));
+            self.serial.extend(context.runner.iter().filter(|runner| runner.one_at_a_time).map(|_| context.run));
             self.act(Action::Learn(context));
         }
         self.credits.received(&leases.leases);
         for run in leases.leases.iter().filter_map(|lease| lease.task).map(|task| task.run) {
             self.drained.remove(&run);
+            if self.serial.contains(&run) {
+                self.credits.are_serial();
+            }
         }
         let delivery = leases.leases.first().map_or(0, |lease| lease.token);
         for lease in leases.leases {

@@ -7,14 +7,14 @@ use muster_proto::v1::{AttemptReport, Lease, Outcome, TaskRef};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::limits::ENDED_TOKENS_MAX;
-use crate::schedule::file_of;
+use crate::schedule::{file_of, is_of_whole_program};
 
-/// Tests of a suite that one slot works through: the run, and the group or else a digest of the stretch.
+/// Tests of a suite or program that one slot works through: the run, and the group or else a digest of the stretch.
 type Lane = (u64, u32, u64);
 
 /// `delivery` identifies the message that has brought the lease.
 fn lane_of(lease: &Lease, delivery: u64) -> Option<Lane> {
-    let run = lease.task.filter(|_| !lease.item.is_empty() && !lease.batched)?.run;
+    let run = lease.task.filter(|_| !lease.item.is_empty() && (!lease.batched || is_of_whole_program(lease)))?.run;
     match lease.group {
         0 => Some((run, 0, xxh3_64_with_seed(file_of(&lease.item)?.as_bytes(), delivery))),
         group => Some((run, group, 0)),

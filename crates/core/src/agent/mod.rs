@@ -159,6 +159,8 @@ pub struct Agent {
     keeper_ready: bool,
     /// Runs whose context was received, with a counter of use.
     contexts: BTreeMap<u64, u64>,
+    /// Runs whose programs run one at a time.
+    serial: BTreeSet<u64>,
     context_uses: u64,
     /// Runs for which the coordinator has nothing left to lease. They stay here until the keeper is told.
     drained: BTreeSet<u64>,
@@ -182,6 +184,7 @@ impl Agent {
             phase: Phase::Working,
             keeper_ready: false,
             contexts: BTreeMap::new(),
+            serial: BTreeSet::new(),
             context_uses: 0,
             drained: BTreeSet::new(),
             ended: BTreeSet::new(),

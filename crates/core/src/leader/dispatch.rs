@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use crate::schedule::is_of_whole_program;
 use crate::state::Run;
 use crate::{State, view};
 use muster_proto::Message;
-use muster_proto::v1::{CancelMode, Leases, Revoke, TaskRef};
+use muster_proto::v1::{CancelMode, Lease, Leases, Revoke, TaskRef};
 
 use super::limits::{CONTEXTS_TOLD_MAX, LEASES_MESSAGE_BYTES_MAX};
 
@@ -52,8 +53,11 @@ impl SentRuns {
 pub(super) fn leases(state: &State, told: &mut SentRuns, granted: &[(u64, TaskRef)]) -> Vec<Leases> {
     let mut messages = Vec::new();
     let (mut message, mut bytes) = (Leases::default(), 0);
-    for (token, task) in granted {
-        let Some(lease) = view::lease(state, *task).filter(|lease| lease.token == *token) else { continue };
+    let current = |(token, task): &(u64, TaskRef)| view::lease(state, *task).filter(|lease| lease.token == *token);
+    let mut leases: Vec<Lease> = granted.iter().filter_map(current).collect();
+    mark_ends_of_programs(&mut leases);
+    for lease in leases {
+        let task = lease.task.unwrap_or_default();
         if told.is_news(task.run) {
             let context = state.run(task.run).map(view::run_context);
             bytes += context.as_ref().map_or(0, Message::encoded_len);
@@ -70,6 +74,14 @@ pub(super) fn leases(state: &State, told: &mut SentRuns, granted: &[(u64, TaskRe
         messages.push(message);
     }
     messages
+}
+
+/// Makes each program start with its last lease. The keeper gets them one by one, and a plan grants all that it can.
+fn mark_ends_of_programs(leases: &mut [Lease]) {
+    let mut later = BTreeSet::new();
+    for lease in leases.iter_mut().rev().filter(|lease| is_of_whole_program(lease)) {
+        lease.group_goes_on = !later.insert((lease.task.unwrap_or_default().run, lease.group));
+    }
 }
 
 /// Returns the revokes that a reconnecting worker may have missed. They recall the leases of cancelled runs. From a
@@ -90,6 +102,15 @@ pub(super) fn revokes(state: &State, held: &[(u64, TaskRef)], draining: bool) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_last_lease_ends_a_program() {
+        let lease =
+            |program| Lease { batched: true, group: u32::MAX - program, group_goes_on: true, ..Lease::default() };
+        let mut leases = [1, 1, 2, 1].map(lease);
+        mark_ends_of_programs(&mut leases);
+        assert_eq!(leases.map(|lease| lease.group_goes_on), [true, true, false, false]);
+    }
 
     #[test]
     fn old_run_is_announced_again() {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::coordinator_message::Kind as Message;
 use muster_proto::v1::{AdvanceTime, Command, Grant, GrantLeases, LogEntry, Revoke};
@@ -156,8 +157,10 @@ impl<C: Caller> Leader<C> {
     }
 }
 
-/// Returns true if a slot may have no next task. In a suite, all leases may wait behind one test.
+/// Returns true if a slot may have no next task. In a suite or a test program, all leases may wait behind one test.
 fn may_starve(state: &State, session: &Session) -> bool {
     let run = || state.run(session.leases().next()?.1.run);
-    session.taken_slots() <= session.slots() || run().is_some_and(Run::is_suite)
+    session.taken_slots() <= session.slots()
+        || session.groups.keys().any(|(_, group)| *group >= WHOLE_GROUP_MIN)
+        || run().is_some_and(Run::is_suite)
 }

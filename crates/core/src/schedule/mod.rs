@@ -22,6 +22,8 @@
 //! In a suite, each such grant brings a [`stretch`] of a group or file. Only a session with an idle slot joins a group that
 //! others have begun. It then comes before them, and takes the next tests instead of the last.
 //!
+//! A test program runs once with all its tests. So a session gets them in one plan, or else waits for room.
+//!
 //! [`grant_ahead`] grants tasks that are only being added, where nothing else waits.
 
 pub(crate) mod demand;
@@ -34,7 +36,8 @@ mod work;
 
 use std::collections::BTreeMap;
 
-use muster_proto::v1::{Grant, TaskRef};
+use muster_proto::limits::WHOLE_GROUP_MIN;
+use muster_proto::v1::{Grant, Lease, TaskRef};
 
 use crate::State;
 use crate::limits::PLAN_GRANTS_MAX;
@@ -64,6 +67,11 @@ pub fn plan(state: &State, credits: &BTreeMap<u64, u32>) -> Vec<Grant> {
     }
     while plan.grants.len() < PLAN_GRANTS_MAX && !plan.rooms.is_empty() && plan.step() {}
     plan.grants
+}
+
+/// Returns true if the lease is of a test that runs together with all others of its program.
+pub(crate) fn is_of_whole_program(lease: &Lease) -> bool {
+    lease.batched && lease.group >= WHOLE_GROUP_MIN
 }
 
 struct Plan<'a> {
@@ -130,6 +138,10 @@ impl<'a> Plan<'a> {
 
     /// Grants a task. The session also gets the rest of its whole group or its stretch, however many leases it asked for.
     fn grant(&mut self, room: usize, pick: Pick) {
+        if self.program_must_wait(room, pick) {
+            // Otherwise smaller work would keep taking the room.
+            return self.rooms.close(room);
+        }
         self.grant_one(room, pick);
         let Stretch { tasks_max, us_max } = match self.work.stretch(pick.queue.0, pick.group) {
             Some(stretch) => stretch,
@@ -148,6 +160,12 @@ impl<'a> Plan<'a> {
             }
             self.grant_one(room, next);
         }
+    }
+
+    fn program_must_wait(&self, room: usize, pick: Pick) -> bool {
+        let tests = self.work.program_size(pick);
+        let fits = || self.rooms.holds_program(room, tests, PLAN_GRANTS_MAX - self.grants.len());
+        tests > 0 && (!fits() || self.rooms.would_hold_up(room, (self.work.run(pick.queue), pick.group)))
     }
 
     fn grant_one(&mut self, room: usize, pick: Pick) {

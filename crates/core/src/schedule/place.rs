@@ -169,8 +169,24 @@ impl<'a> Rooms<'a> {
         }
     }
 
+    /// Returns true if the session and the plan have room for a program with so many tests. One that is too large for
+    /// the session needs half of its leases, so that it has few parts and need not wait for an idle session.
+    pub(super) fn holds_program(&self, at: usize, tests: usize, grants_left: usize) -> bool {
+        let (most, left) = (self.rooms[at].session.leases_max() as usize, self.rooms[at].leases_left as usize);
+        left.min(grants_left) >= if tests > most { most / 2 } else { tests }
+    }
+
+    /// Returns true if a program would wait behind another one in this session, while other sessions may become free.
+    pub(super) fn would_hold_up(&self, at: usize, (run, group): GroupKey) -> bool {
+        let room = &self.rooms[at];
+        let runner = self.state.run(run).and_then(|run| run.options().runner.as_ref());
+        runner.is_some_and(|runner| runner.one_at_a_time)
+            && self.state.sessions().nth(1).is_some()
+            && (room.granted || room.session.groups.keys().any(|held| held.0 == run && held.1 != group))
+    }
+
     /// Stops this plan from granting the session anything more.
-    fn close(&mut self, at: usize) {
+    pub(super) fn close(&mut self, at: usize) {
         let before = self.rooms[at].place(at);
         if std::mem::take(&mut self.rooms[at].credits) > 0 {
             self.move_place(at, before);

@@ -314,6 +314,20 @@ impl<'a> Work<'a> {
         stays_whole(self.lines[line].run, group)
     }
 
+    /// Returns the number of ready tests in the task's program; 0 if it has no program that runs whole.
+    pub(super) fn program_size(&self, pick: Pick) -> usize {
+        let run = self.lines[pick.queue.0].run;
+        if pick.group < WHOLE_GROUP_MIN || !run.has_programs() {
+            return 0;
+        }
+        let ready = self.queues_of((run.key(), pick.group)).map(|queue| self.cursor(queue, pick.group));
+        let own = |tests: btree_set::Iter<'_, ReadyKey>| match run.options().groups_pinned {
+            true => tests.take_while(|key| !run.take_turns(pick.index, key.3)).count(),
+            false => tests.len(),
+        };
+        ready.map(own).sum()
+    }
+
     /// Returns the limits of a stretch of this group, or of a file if the group is 0; `None` if there are no stretches.
     pub(super) fn stretch(&self, line: usize, group: u32) -> Option<Stretch> {
         let run = self.lines[line].run;

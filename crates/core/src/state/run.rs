@@ -242,12 +242,16 @@ impl Run {
         self.options.runner.as_ref().is_some_and(|runner| runner.programs.is_empty())
     }
 
+    /// Returns true if runners start test programs, as with cargo and Go.
+    pub(crate) fn has_programs(&self) -> bool {
+        self.options.runner.as_ref().is_some_and(|runner| !runner.programs.is_empty())
+    }
+
     /// Returns true if two tasks of a pinned group belong to different programs. These are leased one after another, so
     /// that the limit on leases does not divide a program.
     pub(crate) fn take_turns(&self, one: u32, other: u32) -> bool {
         let program = |index| self.task(index).map(|task| task.name().split(' ').next());
-        let has_programs = || self.options.runner.as_ref().is_some_and(|runner| !runner.programs.is_empty());
-        self.options.groups_pinned && has_programs() && program(one) != program(other)
+        self.options.groups_pinned && self.has_programs() && program(one) != program(other)
     }
 
     /// Returns true if all tasks without a result are leased and no more tasks can come.
