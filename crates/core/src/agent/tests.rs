@@ -1,5 +1,7 @@
 //! Tests the agent against a simulated coordinator and keeper.
 
+mod programs;
+
 use muster_proto::v1::coordinator_message::Kind as Said;
 use muster_proto::v1::worker_message::Kind;
 use muster_proto::v1::{
@@ -493,17 +495,4 @@ fn oldest_idle_contexts_are_forgotten() {
     let many = (2..=super::limits::CONTEXTS_MAX as u64 + 1).map(|run| RunContext { run, ..Default::default() });
     let actions = say(&mut agent, 1, Said::Leases(Leases { contexts: many.collect(), leases: vec![] }));
     assert_eq!(actions.last(), Some(&Action::Forget { run: 2 }), "run 1 is older but has a lease");
-}
-
-#[test]
-fn program_counts_as_one_task() {
-    for (one_at_a_time, wanted) in [(false, 3), (true, 1)] {
-        let mut agent = working(4, 4_000);
-        let group = muster_proto::limits::WHOLE_GROUP_MIN;
-        let test = |token| Lease { item: "p t".into(), batched: true, group, ..lease(token) };
-        let runner = Some(muster_proto::v1::RunnerSpec { one_at_a_time, ..Default::default() });
-        let contexts = vec![RunContext { run: 1, runner, ..Default::default() }];
-        let actions = say(&mut agent, 0, Said::Leases(Leases { contexts, leases: (1..=2_000).map(test).collect() }));
-        assert!(matches!(actions.last(), Some(Action::Send(Kind::Credits(credits))) if credits.leases == wanted));
-    }
 }

@@ -1,0 +1,16 @@
+//! Credits for test programs that run whole.
+
+use super::*;
+
+#[test]
+fn program_counts_as_one_task() {
+    for (one_at_a_time, wanted) in [(false, 3), (true, 1)] {
+        let mut agent = working(4, 4_000);
+        let group = muster_proto::limits::WHOLE_GROUP_MIN;
+        let test = |token| Lease { item: "p t".into(), batched: true, group, ..lease(token) };
+        let runner = Some(muster_proto::v1::RunnerSpec { one_at_a_time, ..Default::default() });
+        let contexts = vec![RunContext { run: 1, runner, ..Default::default() }];
+        let actions = say(&mut agent, 0, Said::Leases(Leases { contexts, leases: (1..=2_000).map(test).collect() }));
+        assert!(matches!(actions.last(), Some(Action::Send(Kind::Credits(credits))) if credits.leases == wanted));
+    }
+}
