@@ -21,7 +21,9 @@ if TYPE_CHECKING:
     from muster_pytest.fixed_files import Shared
 
 # Tests replace these.
-_file, _stat = open, os.stat
+_file, _open, _stat = open, os.open, os.stat
+# The access time must show only what tests have read.
+NO_ATIME = getattr(os, "O_NOATIME", 0)
 
 
 class Input(NamedTuple):
@@ -52,14 +54,16 @@ def of(shared: list[Shared], tests: list[object]) -> list[Input]:
 
 
 def state_of(path: str) -> State:
+    changed_ns = 0
     try:
         status = _stat(path)
+        changed_ns = status.st_ctime_ns
         if not stat.S_ISREG(status.st_mode) or status.st_size > limits.INPUT_BYTES_MAX:
-            return status.st_ctime_ns, b""
-        with _file(path, "rb") as file:
-            return status.st_ctime_ns, source_hash(file.read())
+            return changed_ns, b""
+        with _file(path, "rb", opener=lambda name, flags: _open(name, flags | NO_ATIME)) as file:
+            return changed_ns, source_hash(file.read())
     except OSError:
-        return 0, b""
+        return changed_ns, b""
 
 
 def is_equal(one: State | None, other: State | None) -> bool:

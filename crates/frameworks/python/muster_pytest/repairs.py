@@ -88,8 +88,9 @@ class Repairs:
                 self.began, self.ended, self.collided, self.reports, states = pickle.load(file)
         except Exception as error:  # noqa: BLE001 - damaged data can raise anything.
             self.problem = f"it failed before its check, and muster cannot read that failure: {error}"
-        self.found, self.has_child = set(), False
+        # First, because it reads files, which must not count as the test's.
         self.inputs.watch(position, states, groups)
+        self.found, self.has_child = set(), False
         if self.reports and not self.has_hook:
             # It slows the process down for good, so only checks get it.
             sys.addaudithook(self.note_event)

@@ -1,5 +1,7 @@
 """Tests that fail, and pass their check only because a later test has changed a file."""
 
+import os
+
 import pytest
 
 HEAD = "import os, pathlib, sys\nDATA = pathlib.Path(__file__).parent / 'data'\n"
@@ -56,3 +58,14 @@ def test_a_repeated_test_may_write_the_file(check):
 
 def test_a_test_of_another_group_may_have_caused_the_failure(check):
     assert check(NEEDS, MAKES, later_group=8)[0]["outcome"] == "passed"
+
+
+@pytest.mark.parametrize("child", ["", "os.system('true');"])
+def test_hashing_is_no_read_by_the_test(suite, keeper, tmp_path, child):
+    body = f"hasattr(sys, 'shop') or {MAKES}; {child} sys.shop"
+    bodies = ["vars(sys)['sh' + 'op'] = 1", "sys.shop", body, MAKES]
+    suite(**{"data/old.txt": ""}, test_a=HEAD + "".join(f"def test_{at}(): {text}\n" for at, text in enumerate(bodies)))
+    names = keeper.load(env={"MUSTER_ONLY_WORKER": "1"})[1:3]
+    assert all(result["doubtful"] for result in keeper.fork(1, 2).run(*names))
+    is_unknown = child and os.statvfs(tmp_path).f_flag & os.ST_NOATIME
+    assert keeper.fork(0, 2).run(*names, in_order=True)[1]["outcome"] == ("failed" if is_unknown else "passed")
