@@ -50,7 +50,7 @@ fn end_of_a_plan_divides_no_program() {
 }
 
 #[test]
-fn only_a_single_worker_holds_a_serial_program_in_advance() {
+fn only_a_lone_worker_queues_serial_programs() {
     let mut world = programs(&[1; 4], true);
     let only = worker(&mut world, "w", 9);
     assert_eq!(grant(&mut world, &[only]), 4);
