@@ -106,6 +106,9 @@ async fn choose(
     let (earlier, headline) = match &mut draft.goal {
         Goal::Rerun { tasks, headline } => (std::mem::take(tasks), std::mem::take(headline)),
         Goal::Run { needs, .. } => {
+            if let Source::Programs(asked) = source {
+                asked.warn_of_amounts(needs);
+            }
             Need::apply(needs, &mut selected.tasks);
             selected.more.iter_mut().for_each(|growing| growing.needs.clone_from(needs));
             if draft.sends_files() {

@@ -44,3 +44,11 @@ fn large_module_divides_no_package() {
     }
     module.muster(&["run", "./many/...", "--slots", "8"]).exits(0).says("4500 selected = 4500 passed");
 }
+
+#[test]
+fn amounts_that_divide_a_package_are_named() {
+    let Some(module) = Module::new("whole") else { return };
+    package(&module, "a", 2, "");
+    let done = module.muster(&["run", "./many/...", "--needs", "cpu=1"]).exits(0);
+    assert!(done.stderr.contains("--needs cpu=1 counts for each test"), "{}", done.stderr);
+}

@@ -22,6 +22,7 @@ use muster_proto::v1::{RunnerSpec, TaskSpec, TestProgram, Verdict};
 
 use super::draft::{Draft, Goal};
 use super::selection::Selected;
+use crate::args::needs::Need;
 use crate::exit_code::Failure;
 use crate::host::ProjectDir;
 use crate::out;
@@ -49,6 +50,19 @@ pub(super) struct Invocation {
 }
 
 impl Invocation {
+    /// Warns that amounts divide the programs, which the plain tool runs in one process each.
+    pub(super) fn warn_of_amounts(&self, needs: &[Need]) {
+        let is_whole = [Framework::Cargo.name(), Framework::Go.name()].contains(&self.framework.as_str());
+        for need in needs.iter().filter(|_| is_whole && !self.isolate && !self.split) {
+            if let Need::Amount(name, amount) = need {
+                out::complain(&format!(
+                    "--needs {name}={amount} counts for each test, so a test program may run in several processes; \
+                     if its tests share state, select workers by a label instead"
+                ));
+            }
+        }
+    }
+
     /// Returns the file that Go's `-coverprofile` names.
     pub(super) fn profile(&self, cwd: &Path) -> Option<PathBuf> {
         let arguments = (self.framework == Framework::Go.name()).then(|| Arguments::read(&self.words).ok())??;
