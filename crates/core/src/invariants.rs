@@ -264,12 +264,18 @@ fn one_lease(state: &State) -> Result<(), Violation> {
 fn capacity(state: &State) -> Result<(), Violation> {
     for session in state.sessions() {
         let (mut used, mut taken): (BTreeMap<String, u64>, u32) = (BTreeMap::new(), 0);
-        for (_, at) in session.leases() {
+        let mut largest = BTreeMap::new();
+        for (token, at) in session.leases() {
+            let holder = state.serial_group_of(at).filter(|_| session.serial_groups).ok_or(token);
             let fit = state.task(at).and_then(|task| task.fit());
             taken += session.slots_of(fit);
             for (name, amount) in session.amounts(fit) {
-                *used.entry(name.to_owned()).or_default() += amount;
+                let held = largest.entry((holder, name)).or_insert(0);
+                *held = amount.max(*held);
             }
+        }
+        for ((_, name), amount) in largest {
+            *used.entry(name.to_owned()).or_default() += amount;
         }
         if (&used, taken) != (session.used(), session.taken_slots()) {
             let (name, known, slots) = (session.name(), session.used(), session.taken_slots());

@@ -206,6 +206,7 @@ fn session_record(session: &Session) -> SnapshotSession {
         draining: session.draining,
         lease_ttl_ms: session.lease_ttl_ms,
         certified: session.certified,
+        serial_groups: session.serial_groups,
     }
 }
 
@@ -445,6 +446,7 @@ impl Reader {
             process: record.process,
             lease_ttl_ms: record.lease_ttl_ms,
             certified: record.certified,
+            serial_groups: record.serial_groups,
             ..Default::default()
         };
         let mut session = Session::new(record.id, worker);

@@ -25,6 +25,7 @@ const LATER: [u128; LOG_ENTRY_FORMAT as usize - 1] = [
     0xbb01796e8f582546ec7db8346a2a1097,
     0x3a813e25fd5a2c227929b182c69fd86d,
     0x4b6adda3c05960b39cfbafc1eab8efd7,
+    0xeeafc4a08ec332c19a5b67ba40bc69cf,
 ];
 
 /// Combines the checksums of the states after each entry.

@@ -13,6 +13,7 @@
 //! | log entry | 5 | 0.1.0 | a worker is held back only from the runs of its failures; twins; what runners write |
 //! | log entry | 6 | 0.1.0 | the joined end of pytest |
 //! | log entry | 7 | 0.1.0 | a failure that no other worker can confirm is retried |
+//! | log entry | 8 | 0.1.0 | the tests of a whole group share their amounts |
 //! | snapshot | 1 | 0.1.0 | first |
 //! | snapshot | 2 | 0.1.0 | has that of the newest log entry in it |
 //! | snapshot | 3 | 0.1.0 | the schedule of backups, and the last backup |
@@ -20,6 +21,7 @@
 //! | snapshot | 5 | 0.1.0 | follows the log entry |
 //! | snapshot | 6 | 0.1.0 | the joined end of pytest |
 //! | snapshot | 7 | 0.1.0 | follows the log entry |
+//! | snapshot | 8 | 0.1.0 | whether a worker's groups share their amounts |
 //! | backup | 1 | 0.1.0 | first |
 //! | archive | 1 | 0.1.0 | first |
 //! | spool | 1 | 0.1.0 | first |
@@ -35,7 +37,7 @@ use crate::v1::command::Kind;
 
 /// Version of [`crate::v1::LogEntry`]. Entries are written in the newest version that all members of the cluster can
 /// read.
-pub const LOG_ENTRY_FORMAT: u32 = 7;
+pub const LOG_ENTRY_FORMAT: u32 = 8;
 /// Version of snapshot files.
 pub const SNAPSHOT_FORMAT: u32 = LOG_ENTRY_FORMAT;
 /// Version of backup files.

@@ -200,6 +200,7 @@ fn hello(config: &WorkerConfig) -> Result<RegisterWorker, WorkerError> {
         recorded: Vec::new(),
         // Checked for each hello.
         shares_user: false,
+        serial_groups: true,
     })
 }
 

@@ -328,6 +328,7 @@ impl<'a> Session<'a> {
             earlier_files: lease.earlier_files,
             has_passed: false,
             has_locks: lease.has_locks,
+            has_amounts: !lease.holds.is_empty(),
             expected_us: lease.expected_us,
             slots,
             gpus,

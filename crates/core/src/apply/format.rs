@@ -19,6 +19,9 @@ pub(super) fn as_written(format: u32, command: &mut Command) {
             runner.programs.iter_mut().for_each(|program| program.twins.clear());
         }
     }
+    if let Some(Kind::RegisterWorker(command)) = command.kind.as_mut().filter(|_| (1..8).contains(&format)) {
+        command.serial_groups = false;
+    }
     if format != 1 {
         return;
     }

@@ -8,7 +8,7 @@ use super::{Answer, Context};
 use crate::effect::{Effect, Reply};
 use crate::planted::{self, Bug};
 use crate::state::task::{Lease, Phase, outcome_of};
-use crate::state::{Fit, Session, State, Task};
+use crate::state::{Fit, Run, Session, State, Task};
 
 impl State {
     pub(super) fn grant_leases(&mut self, context: &mut Context, command: &GrantLeases) -> Answer {
@@ -37,7 +37,7 @@ impl State {
         }
         let session = self.stored.sessions.get(&grant.session);
         let is_trusted = |session: &Session| self.trust_in(session.name(), at.run).allows(task.fit());
-        if !session.is_some_and(|session| has_room(session, task) && is_trusted(session)) {
+        if !session.is_some_and(|session| has_room(session, run, task) && is_trusted(session)) {
             return false;
         }
         if !self.locks_are_free(task.fit()) {
@@ -83,11 +83,11 @@ impl State {
 }
 
 /// Rule `capacity`: returns true if the session is not draining and has room for one more lease with the task's needs.
-fn has_room(session: &Session, task: &Task) -> bool {
+fn has_room(session: &Session, run: &Run, task: &Task) -> bool {
     if planted::is(Bug::IgnoreCapacity) {
         return true;
     }
     let fits = session.could_ever_fit(task.fit());
-    let free = session.has_free(task.fit(), |_| 0) && session.has_company_for(task.fit());
+    let free = session.has_free(task.fit(), run.serial_group(task.group)) && session.has_company_for(task.fit());
     !session.draining() && session.lease_count() < session.leases_max() && fits && free
 }

@@ -162,5 +162,5 @@ fn takes(state: &State, session: &Session, at: TaskRef, movable: &BTreeMap<Group
     let can_move = |group: u32| group == 0 || movable.contains_key(&(at.run, group));
     let Some(task) = state.task(at).filter(|task| can_move(task.group())) else { return false };
     let fits = session.could_ever_fit(task.fit()) && session.has_company_for(task.fit());
-    fits && session.has_free(task.fit(), |_| 0)
+    fits && session.has_free(task.fit(), None)
 }

@@ -29,6 +29,7 @@
 pub(crate) mod demand;
 mod grant_ahead;
 mod place;
+mod planned;
 mod share;
 mod stretch;
 mod turns;

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::demand::Demand;
+use super::planned::Planned;
 use super::turns::Turns;
 use super::work::{Pick, QueueId, Work};
 use crate::State;
@@ -34,7 +35,7 @@ pub(super) struct SessionCapacity<'a> {
     /// Numbers of the labels by which fits are found: those of the session, and those that its amounts may satisfy.
     labels: Vec<u32>,
     /// Resources that the grants of this plan take.
-    planned: BTreeMap<&'a str, u64>,
+    planned: Planned<'a>,
     /// Groups that the session has begun and that have more ready tasks it could execute.
     open: BTreeMap<GroupKey, Open<'a>>,
     /// The next task of one of the session's own groups, if it is known.
@@ -144,14 +145,14 @@ impl<'a> Rooms<'a> {
             return None;
         }
         let places = self.by_label.get(&label)?.iter().rev().map(|(_, _, Reverse(at))| *at);
-        places.into_iter().find(|at| willing(&self.rooms[*at]) && self.rooms[*at].fits(queue, work))
+        places.into_iter().find(|at| willing(&self.rooms[*at]) && self.rooms[*at].fits(queue, 0, work))
     }
 
     /// Returns this session if it has room for one task of this queue.
     pub(super) fn of_session(&self, session: u64, queue: QueueId, work: &Work<'_>) -> Option<usize> {
         let at = self.rooms.binary_search_by_key(&session, |room| room.session.id()).ok()?;
         let (room, fit) = (&self.rooms[at], work.fit(queue));
-        (room.credits > 0 && room.fits(queue, work) && self.locks_are_free(fit)).then_some(at)
+        (room.credits > 0 && room.fits(queue, 0, work) && self.locks_are_free(fit)).then_some(at)
     }
 
     fn locks_are_free(&self, fit: Option<&Fit>) -> bool {
@@ -239,9 +240,7 @@ impl<'a> Rooms<'a> {
         let before = room.place(at);
         let fit = work.fit(pick.queue);
         let group = (work.run(pick.queue), pick.group);
-        for (name, amount) in room.session.amounts(fit) {
-            *room.planned.entry(name).or_default() += amount;
-        }
+        room.planned.take(fit, work.serial_group(pick.queue, pick.group));
         self.locked.extend(fit.into_iter().flat_map(|fit| &fit.locks).map(String::as_str));
         let room = &mut self.rooms[at];
         let had_credits = room.credits > 0;
@@ -274,13 +273,17 @@ impl<'a> Rooms<'a> {
         if room.trust_in(work.run(pick.queue)) != Trust::Full {
             return None;
         }
-        let can_go = |queue: &QueueId| room.fits(*queue, work) && self.locks_are_free(work.fit(*queue));
+        let can_go = |queue: &QueueId| room.fits(*queue, pick.group, work) && self.locks_are_free(work.fit(*queue));
         if pick.group == 0 {
             return work.next_in_file(pick).filter(|next| can_go(&next.queue));
         }
         let group = (work.run(pick.queue), pick.group);
         let (open, queues) = (room.open.get(&group)?, work.queues_of(group).filter(can_go));
-        queues.filter_map(|queue| work.next_of(queue, group.1, open.span, room.session.id())).min()
+        let next = queues.filter_map(|queue| work.next_of(queue, group.1, open.span, room.session.id())).min()?;
+        // A longer stretch would reserve the amounts that other slots need for their groups.
+        let is_fair =
+            work.is_whole(next.queue, next.group) || room.has_for_each_slot(work.fit(next.queue), open.leases + 1);
+        is_fair.then_some(next)
     }
 
     fn move_place(&mut self, at: usize, before: Place) {
@@ -343,7 +346,7 @@ impl<'a> SessionCapacity<'a> {
             idle,
             granted: false,
             labels,
-            planned: BTreeMap::new(),
+            planned: Planned::new(session),
             open,
             next: None,
         }
@@ -366,14 +369,20 @@ impl<'a> SessionCapacity<'a> {
         if self.trust == Trust::HeldBack { self.state.trust_in(self.session.name(), run) } else { self.trust }
     }
 
-    fn fits(&self, queue: QueueId, work: &Work<'_>) -> bool {
+    /// Returns true if the session's amounts are enough for so many tasks in each slot.
+    fn has_for_each_slot(&self, fit: Option<&Fit>, tasks: u32) -> bool {
+        let all = u64::from(tasks) * u64::from(self.session.slots());
+        self.session.amounts(fit).into_iter().all(|(name, amount)| self.session.declared(name) / all >= amount)
+    }
+
+    /// `begun` is the task's group if the session has begun it, otherwise 0.
+    fn fits(&self, queue: QueueId, begun: u32, work: &Work<'_>) -> bool {
         let fit = work.fit(queue);
-        let planned = |name: &str| self.planned.get(name).copied().unwrap_or(0);
         self.trust_in(work.run(queue)).allows(fit)
             && self.session.could_ever_fit(fit)
             && self.session.has_company_for(fit)
             && !(self.granted && fit.is_some_and(|fit| fit.exclusive))
-            && self.session.has_free(fit, planned)
+            && self.planned.has_free(fit, work.serial_group(queue, begun))
     }
 
     /// Returns the next task of the session's own group with the fewest leases. It searches again only after that task
@@ -400,7 +409,7 @@ impl<'a> SessionCapacity<'a> {
             }
             let queues = open.fits.into_iter().flatten().map(|fit| (line, *fit));
             let next = |queue| work.next_of(queue, group, open.span, self.session.id());
-            queues.filter(|queue| self.fits(*queue, work)).filter_map(next).min()
+            queues.filter(|queue| self.fits(*queue, group, work)).filter_map(next).min()
         };
         let mut equal = open.chunk_by(|(_, one), (_, other)| one.leases == other.leases);
         equal.find_map(|groups| groups.iter().filter_map(of_group).min())

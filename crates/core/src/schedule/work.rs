@@ -311,7 +311,11 @@ impl<'a> Work<'a> {
 
     /// Returns true if the group must stay in one process.
     pub(super) fn is_whole(&self, (line, _): QueueId, group: u32) -> bool {
-        stays_whole(self.lines[line].run, group)
+        self.lines[line].run.stays_whole(group)
+    }
+
+    pub(super) fn serial_group(&self, (line, _): QueueId, group: u32) -> Option<GroupKey> {
+        self.lines[line].run.serial_group(group)
     }
 
     /// Returns the number of ready tests in the task's program; 0 if it has no program that runs whole.
@@ -360,7 +364,7 @@ impl<'a> Work<'a> {
         let (holders, total_us) = self.state.index.groups.of(key);
         let planned = self.holders.get(&key);
         let shared = [holders, planned].into_iter().flatten().flatten().any(|other| *other != session);
-        if shared && stays_whole(run, group) {
+        if shared && run.stays_whole(group) {
             return None;
         }
         let cursor = self.cursor(queue, group);
@@ -405,7 +409,7 @@ impl<'a> Work<'a> {
             let (key, group) = *before.into_iter().chain(now).min()?;
             let (mut cursor, last) = (self.cursor(queue, group), !run.is_suite());
             let next = if last { cursor.next_back() } else { cursor.next() };
-            if let Some((.., index)) = next.filter(|_| !stays_whole(run, group)) {
+            if let Some((.., index)) = next.filter(|_| !run.stays_whole(group)) {
                 let due = (self.shares.due(queue.0), key);
                 return Some(Pick { due, queue, group, index: *index, last });
             }
@@ -422,7 +426,7 @@ impl<'a> Work<'a> {
     /// Returns true if the task was not taken since it was picked for this session, and neither was its group.
     pub(super) fn is_ready(&self, pick: Pick, session: u64) -> bool {
         let run = self.lines[pick.queue.0].run;
-        if stays_whole(run, pick.group) && self.holders_of((run.key(), pick.group)).any(|other| other != session) {
+        if run.stays_whole(pick.group) && self.holders_of((run.key(), pick.group)).any(|other| other != session) {
             return false;
         }
         let mut cursor = self.cursor(pick.queue, pick.group);
@@ -449,14 +453,9 @@ impl<'a> Work<'a> {
     }
 }
 
-/// Returns true if all tasks of a group must go to one session.
-pub(super) fn stays_whole(run: &Run, group: u32) -> bool {
-    group > 0 && (run.options().groups_pinned || group >= WHOLE_GROUP_MIN)
-}
-
 /// Returns true if the tests of a group, or those without one, are leased in [stretches](super::stretch).
 pub(crate) fn has_stretches(run: &Run, group: u32) -> bool {
-    run.is_suite() && !stays_whole(run, group)
+    run.is_suite() && !run.stays_whole(group)
 }
 
 impl<'a> Line<'a> {

@@ -1,11 +1,14 @@
 //! Amounts of a worker's resources that tasks hold. The worker decides whether `license=2` is a label or an amount. If
 //! it declared an amount of that name, a task holds that much while it is leased. Otherwise the value is compared with
 //! the label.
+//!
+//! The tests of a [serial group](super::Run::serial_group) take turns, so together they hold only the largest amount.
 
 use std::collections::BTreeMap;
 
 use muster_proto::resource::CPU;
 
+use super::groups::GroupKey;
 use super::{Fit, Session};
 
 /// Returns the slots that an attempt takes, from one to all. They correspond to the processors it holds, out of the
@@ -45,11 +48,41 @@ impl Session {
         self.labels.get(key).is_some_and(|has| has == value) || self.amount_of(key, value).is_some()
     }
 
-    /// Returns true if the amounts for a task with this fit are free. Amounts that a plan has already `given` away are
-    /// not free.
-    pub(crate) fn has_free(&self, fit: Option<&Fit>, given: impl Fn(&str) -> u64) -> bool {
-        let has = |(name, amount): (&str, u64)| self.free(name).saturating_sub(given(name)) >= amount;
-        self.amounts(fit).into_iter().all(has)
+    /// Returns true if the amounts for a task with this fit are free, or held by its `serial` group.
+    pub(crate) fn has_free(&self, fit: Option<&Fit>, serial: Option<GroupKey>) -> bool {
+        self.amounts(fit).into_iter().all(|(name, amount)| self.free(name) >= self.beyond_group(name, amount, serial))
+    }
+
+    /// Returns the part of an amount that the `serial` group does not hold.
+    pub(crate) fn beyond_group(&self, name: &str, amount: u64, serial: Option<GroupKey>) -> u64 {
+        let Some(group) = serial else { return amount };
+        let bound = |value| (group, name.to_owned(), value, value);
+        let largest = self.shared.range(bound(0)..=bound(u64::MAX)).next_back();
+        amount.saturating_sub(largest.map_or(0, |(_, _, held, _)| *held))
+    }
+
+    pub(super) fn reserve_amounts(&mut self, token: u64, fit: Option<&Fit>, serial: Option<GroupKey>) {
+        for (name, amount) in self.amounts(fit) {
+            let more = self.beyond_group(name, amount, serial);
+            *self.used.entry(name.to_owned()).or_default() += more;
+            if let Some(group) = serial.filter(|_| self.serial_groups) {
+                self.shared.insert((group, name.to_owned(), amount, token));
+            }
+        }
+    }
+
+    pub(super) fn release_amounts(&mut self, token: u64, fit: Option<&Fit>, serial: Option<GroupKey>) {
+        for (name, amount) in self.amounts(fit) {
+            if let Some(group) = serial {
+                self.shared.remove(&(group, name.to_owned(), amount, token));
+            }
+            let less = self.beyond_group(name, amount, serial);
+            let used = self.used.get_mut(name).expect("was counted when the lease was granted");
+            *used -= less;
+            if *used == 0 {
+                self.used.remove(name);
+            }
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::TaskRef;
 
 use super::ready::share_us;
@@ -61,7 +62,25 @@ fn group_of(state: &State, at: TaskRef) -> Option<GroupKey> {
     (task.group > 0).then_some((at.run, task.group))
 }
 
+impl Run {
+    /// Returns true if all tasks of a group must go to one session.
+    pub(crate) fn stays_whole(&self, group: u32) -> bool {
+        group > 0 && (self.options.groups_pinned || group >= WHOLE_GROUP_MIN)
+    }
+
+    /// Returns the key of a group whose tests run one after another. Those of a program may run in several threads.
+    pub(crate) fn serial_group(&self, group: u32) -> Option<GroupKey> {
+        (self.stays_whole(group) && self.is_suite()).then_some((self.key, group))
+    }
+}
+
 impl State {
+    /// Returns the group with which a task shares its amounts.
+    pub(crate) fn serial_group_of(&self, at: TaskRef) -> Option<GroupKey> {
+        let run = self.run(at.run)?;
+        run.serial_group(run.task(at.index)?.group)
+    }
+
     /// Returns the only session that may have leases of tasks of this group and fit, if the group is pinned to one.
     /// Pinned groups stay with the session that got their first lease, as long as it lives, takes new leases, and could
     /// execute them.
@@ -124,8 +143,9 @@ impl State {
         for name in fit.iter().flat_map(|fit| &fit.locks) {
             self.index.locks.insert(name.clone(), at);
         }
+        let serial = self.serial_group_of(at);
         let Some(holder) = self.session_mut(session) else { return };
-        holder.hold(token, at, fit.as_deref());
+        holder.hold(token, at, fit.as_deref(), serial);
         let Some(group) = group else { return };
         holder.groups.entry(group).or_default().insert(at.index);
         let holders = &mut self.index.groups.known.entry(group).or_default().holders;
@@ -142,8 +162,9 @@ impl State {
         for name in fit.iter().flat_map(|fit| &fit.locks) {
             self.index.locks.remove(name);
         }
+        let serial = self.serial_group_of(at);
         let Some(holder) = self.session_mut(session) else { return };
-        holder.release(token, fit.as_deref());
+        holder.release(token, fit.as_deref(), serial);
         let Some(group) = group else { return };
         let held = holder.groups.get_mut(&group).expect("was counted when the lease was granted");
         held.remove(&at.index);

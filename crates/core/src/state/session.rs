@@ -22,6 +22,8 @@ pub struct Session {
     pub(crate) process: Option<ProcessIdentity>,
     /// The worker proved its name with a certificate. A worker without one cannot take its place.
     pub(crate) certified: bool,
+    /// The worker runs a whole group of a suite one test at a time.
+    pub(crate) serial_groups: bool,
     pub(crate) draining: bool,
     /// Longest lease time that any leader sent to the worker.
     pub(crate) lease_ttl_ms: u64,
@@ -29,6 +31,8 @@ pub struct Session {
     pub(crate) leases: BTreeMap<u64, TaskRef>,
     /// Derived: resources that the leases hold.
     pub(crate) used: BTreeMap<String, u64>,
+    /// Derived: group, name, amount and token of the leases that share their amounts.
+    pub(crate) shared: BTreeSet<(GroupKey, String, u64, u64)>,
     /// Derived: slots that the leases take now, or will take when they start.
     pub(crate) taken_slots: u32,
     /// Derived: token of the lease that needs the worker for itself, if there is one.
@@ -51,10 +55,12 @@ impl Session {
             resources: worker.resources.into_iter().map(|resource| (resource.name, resource.amount)).collect(),
             process: worker.process,
             certified: worker.certified,
+            serial_groups: worker.serial_groups,
             draining: false,
             lease_ttl_ms: worker.lease_ttl_ms,
             leases: BTreeMap::new(),
             used: BTreeMap::new(),
+            shared: BTreeSet::new(),
             taken_slots: 0,
             alone: None,
             groups: BTreeMap::new(),
@@ -183,29 +189,21 @@ impl Session {
             && self.taken_slots() as usize <= self.slots() as usize + behind_others()
     }
 
-    pub(crate) fn hold(&mut self, token: u64, task: TaskRef, fit: Option<&Fit>) {
+    pub(crate) fn hold(&mut self, token: u64, task: TaskRef, fit: Option<&Fit>, serial: Option<GroupKey>) {
         let before = self.leases.insert(token, task);
         assert!(before.is_none(), "token {token} is granted once");
         if fit.is_some_and(|fit| fit.exclusive) {
             self.alone = Some(token);
         }
         self.taken_slots += self.slots_of(fit);
-        for (name, amount) in self.amounts(fit) {
-            *self.used.entry(name.to_owned()).or_default() += amount;
-        }
+        self.reserve_amounts(token, fit, serial);
     }
 
-    pub(crate) fn release(&mut self, token: u64, fit: Option<&Fit>) {
+    pub(crate) fn release(&mut self, token: u64, fit: Option<&Fit>, serial: Option<GroupKey>) {
         let held = self.leases.remove(&token);
         debug_assert!(held.is_some(), "token {token} was held");
         self.alone = self.alone.filter(|alone| *alone != token);
         self.taken_slots -= self.slots_of(fit);
-        for (name, amount) in self.amounts(fit) {
-            let used = self.used.get_mut(name).expect("was counted when the lease was granted");
-            *used -= amount;
-            if *used == 0 {
-                self.used.remove(name);
-            }
-        }
+        self.release_amounts(token, fit, serial);
     }
 }

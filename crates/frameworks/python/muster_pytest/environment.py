@@ -102,17 +102,21 @@ def give_slot(context):
     give_place(context)
 
 
+def set_variables(variables: "list[tuple[str, str | None]]") -> None:
+    for name, value in variables:
+        if value is None:
+            os.environ.pop(name, None)
+        else:
+            os.environ[name] = value
+
+
 def give_place(context):
     """Muster's own variables of a slot."""
     os.environ["MUSTER_SLOT"] = str(context.slot)
     os.environ["MUSTER_SLOTS"] = str(context.slots)
     if context.cookie:
         os.environ["MUSTER_COOKIE"] = context.cookie
-    for name, value in context.env:
-        if value is None:
-            os.environ.pop(name, None)
-        else:
-            os.environ[name] = value
+    set_variables(context.env)
 
 
 class Watch:

@@ -11,7 +11,7 @@ from collections import deque
 import pytest
 from _pytest.runner import CallInfo
 
-from muster_pytest import capture, elsewhere, limits, outcome, output, shape, stand_in, wire
+from muster_pytest import capture, elsewhere, environment, limits, outcome, output, shape, stand_in, wire
 from muster_pytest.added import Added
 from muster_pytest.attempts import Allure
 from muster_pytest.checks import Checks
@@ -62,6 +62,8 @@ class Runner:
         self.wanting = False
         self.drained = False
         self.stopping = False
+        # No test is given before the result of the one in flight, so its teardown expects the next in the list.
+        self.guesses = False
         # It runs nothing more, and the keeper knows: what it is given still is somebody else's.
         self.leaving = False
         self.failures = 0
@@ -155,6 +157,8 @@ class Runner:
         elif kind == "drained":
             self.wanting = False
             self.drain()
+        elif kind == "later":
+            self.guesses |= message["token"] == self.token
         elif kind == "recall":
             self.drop_given()
         elif kind == "stop":
@@ -229,6 +233,7 @@ class Runner:
             _environ["MUSTER_METRICS"] = entry["metrics"]
         if entry.get("traceparent"):
             _environ["TRACEPARENT"] = entry["traceparent"]
+        environment.set_variables(entry.get("env", ()))
         self.connection.flush()
         self.announced = True
         self.hear_all()
@@ -383,14 +388,16 @@ class Runner:
                 return ANY
             self.ask()
             patience = None if must_know or shares_something(self.session, self.item, self.idle) else limits.ANSWER_MS
-            while not (self.given or self.drained or self.stopping):
+            while not (self.knows_more() or self.guesses):
                 if not self.hear(patience):
                     break
         if self.given and not self.stopping:
             test = self.following(self.given[0])
-            self.decision = NOTHING if test is None or isinstance(test, Stand) else test
+        elif self.drained or self.stopping:
+            test = None
         else:
-            self.decision = NOTHING if self.drained or self.stopping else ANY
+            test = self.tests.get(self.checks.sequence.next_listed()) if self.guesses else ANY
+        self.decision = NOTHING if test is None or isinstance(test, Stand) else test
         return self.decision
 
     def following(self, entry):
@@ -412,15 +419,22 @@ class Runner:
 
     def tear_down_before(self, item):
         """After a test that did not know what comes next the stack may hold what `item` does not need."""
+        if self.guesses:
+            self.guesses = False
+            self.tear_down_leftovers(item)
         try:
             self.session._setupstate.teardown_exact(item)
         except BaseException as error:
             self.owed = error
 
     def give_back(self):
-        """Tears everything down. What fails now can be no test's any more."""
-        call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(None), "teardown")
+        """Tears everything down."""
+        self.tear_down_leftovers(None)
         self.ports.release(keep_servers=False)
+
+    def tear_down_leftovers(self, following: object) -> None:
+        """What fails now can be no test's any more."""
+        call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(following), "teardown")
         if call.excinfo is not None:
             self.leftover_failed = True
             sys.__stderr__.write(f"error in the teardown after the last test:\n{call.excinfo.getrepr()}\n")

@@ -63,6 +63,9 @@ class Sequence:
             self.highest = max(self.highest, self.last)
         return self.board.begin(self.last)
 
+    def next_listed(self) -> str | None:
+        return self.names[self.last + 1] if self.last + 1 < len(self.names) else None
+
     def ordered(self) -> str:
         """Whether all earlier tests of the `suite`, or of the `file`, have run here before the last one."""
         if self.has_torn_down or not 0 <= self.last == self.highest:

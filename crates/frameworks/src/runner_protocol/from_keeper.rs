@@ -20,6 +20,11 @@ pub enum KeeperMessage {
     Run(Batch),
     /// Tells a runner that there is no further test for now.
     Drained {},
+    /// Tells the runner of a suite that its next test comes only after a result.
+    Later {
+        /// The test in flight.
+        token: u64,
+    },
     /// Takes back the tests that a runner has not begun.
     Recall {},
     /// Tells a runner to exit.
@@ -104,6 +109,9 @@ pub struct Item {
     /// Value of `TRACEPARENT` while the test runs alone.
     #[serde(default, skip_serializing_if = "is_default")]
     pub traceparent: Option<String>,
+    /// Variables that the runner of a suite sets before the test, and keeps.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub env: Vec<(String, Option<String>)>,
 }
 
 impl Item {

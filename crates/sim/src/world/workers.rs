@@ -68,6 +68,7 @@ impl Worker {
             lease_ttl_ms: 0,
             recorded: Vec::new(),
             shares_user: false,
+            serial_groups: false,
         }
     }
 

@@ -39,7 +39,7 @@ impl Keeper {
         self.slots.len().saturating_sub(taken)
     }
 
-    fn free_gpus(&self) -> impl Iterator<Item = usize> + '_ {
+    pub(super) fn free_gpus(&self) -> impl Iterator<Item = usize> + '_ {
         (0..self.options.gpus.count()).filter(|place| !self.held().any(|held| held.gpus.contains(place)))
     }
 

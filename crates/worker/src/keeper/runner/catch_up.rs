@@ -48,7 +48,7 @@ impl Keeper {
             return Vec::new();
         };
         let goes_on = self.following(runner).is_some_and(|place| index_at(place) == last + 1);
-        // Repeated tests take no locks.
+        // Repeated tests take no locks or amounts.
         if goes_on || self.runners.with_locks.contains(&runner.run) {
             return Vec::new();
         }

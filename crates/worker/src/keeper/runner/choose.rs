@@ -92,7 +92,7 @@ impl Keeper {
         }
         let start = &self.queue[at];
         match self.claimant(start) {
-            _ if self.check_must_wait(start) => Use::Waits,
+            _ if self.check_must_wait(start) || self.waits_for_its_turn(start, None) => Use::Waits,
             _ if !is_shared(start) => Use::Begins(Next::Runner(at, true)),
             Some(claimant) if self.slots[claimant].held.needs() != Needs::of(start) => Use::IsHeldUp,
             None if self.is_short_of_runners(start) => Use::Begins(Next::Runner(at, false)),

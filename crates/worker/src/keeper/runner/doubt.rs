@@ -167,7 +167,7 @@ impl Keeper {
         let is_alone = self.shares_check(&first) == Some(true);
         let is_ready = |start: &Start| {
             let shares = self.shares_check(start) == Some(true);
-            (is_alone || !shares) && !self.has_earlier_tests(start, shares)
+            (is_alone || !shares) && !self.has_earlier_tests(start, shares) && !self.waits_for_its_turn(start, None)
         };
         let (mut batch, rest): (Vec<Start>, Vec<Start>) =
             queue.partition(|start| self.are_checked_together(&first, start) && is_ready(start));

@@ -18,6 +18,7 @@ use super::doubt::company_of;
 use super::order::CatchUp;
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
 use super::process::{Opening, Origin, Runner, Stage, Stay};
+use super::stretch::run_of;
 use super::templates::{Role, printed_to, text_of};
 use crate::limits::{
     RUNNER_BATCH_ITEM_BYTES_MAX, RUNNER_CONNECT_MS_MAX, RUNNER_DEATHS_IDLE_MAX, RUNNER_HOLD_MS_MAX,
@@ -71,7 +72,8 @@ impl Keeper {
 
     /// Returns the queue position of the runner's next test.
     fn next_of(&mut self, slot: usize, now: Now) -> Option<usize> {
-        let stays = self.stays_with_group(slot, now);
+        // In a suite, the group's next test may need the amounts of one that waits here.
+        let stays = !self.is_suite(self.slots[slot].runner.as_ref()?.run) && self.stays_with_group(slot, now);
         let runner = self.slots[slot].runner.as_ref()?;
         let others = self.slots.iter().enumerate().filter(|(number, _)| *number != slot);
         let others = others.filter_map(|(_, slot)| slot.runner.as_ref()).filter(|other| other.run == runner.run);
@@ -83,6 +85,7 @@ impl Keeper {
         let Runner { run, group, claims: begun, .. } = runner;
         let needs = self.slots[slot].held.needs();
         pick(&self.queue, &Asking { run: *run, needs, group: *group, stays, begun, taken: &taken, pinned })
+            .filter(|at| !self.waits_for_its_turn(&self.queue[*at], Some(slot)))
     }
 
     /// Returns true if a runner should wait for the next expected test of its group, and keep shared fixtures. The wait
@@ -131,7 +134,8 @@ impl Keeper {
     /// Takes the test at this position out of the queue, and more tests of the same program if the runner accepts them.
     fn batch(&mut self, slot: usize, at: usize, together: bool) -> Vec<Start> {
         // A program may run the tests of a batch in parallel, so a test with its own GPU gets no batch.
-        let alone = self.queue[at].gpus > 0;
+        // Nor does a test of a suite, whose order must be kept.
+        let alone = self.queue[at].gpus > 0 || self.is_suite(run_of(&self.queue[at]));
         let takes = self.slots[slot].runner.as_ref().filter(|_| !alone).map_or(1, |runner| runner.takes as usize);
         let (parts, bytes_max) = match together {
             true => (1, RUNNER_TOGETHER_ITEM_BYTES_MAX),
@@ -156,6 +160,8 @@ impl Keeper {
             batch.iter().any(|start| self.runners.doubtful.get(&(run, start.token)).is_some_and(|check| check.wide));
         let program = self.program(first).cloned();
         let program = program.as_ref();
+        let gpus = if self.is_whole(run) { self.gpu_variables(slot) } else { Vec::new() };
+        let gpus: Vec<_> = gpus.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
         let paths: Vec<(String, String)> =
             batch.iter().map(|start| paths_of(start, &self.options.metrics_dir)).collect();
@@ -192,6 +198,7 @@ impl Keeper {
                     others,
                     timeout_ms: start.timeout_ms,
                     traceparent,
+                    env: if start.gpus > 0 { gpus.clone() } else { Vec::new() },
                 }
             })
             .collect();
@@ -214,6 +221,7 @@ impl Keeper {
 
     /// Answers a runner that asks for tests while there are none for it.
     pub(super) fn answer_nothing(&mut self, slot: usize, now: Now, last: bool) {
+        let at_once = self.slots[slot].runner.as_ref().and_then(|runner| self.answer_at_once(runner));
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
         let Some(since) = runner.holds_since_ms else {
             let ending = self.runners.templates.get(&runner.run_id).is_none_or(|template| template.ending);
@@ -224,11 +232,14 @@ impl Keeper {
         };
         let until_ms = runner.stay.until_ms().unwrap_or(since + RUNNER_HOLD_MS_MAX);
         let long = until_ms <= now.monotonic_ms;
-        if last || long || self.runners.drained.contains(&runner.run) || self.finishing {
-            (runner.wants, runner.holds_since_ms, runner.told_drained) = (false, None, true);
-            if !hub.tell(runner.id, &KeeperMessage::Drained {}) {
-                self.runner_is_lost(slot, now);
-            }
+        let is_over = last || long || self.runners.drained.contains(&runner.run) || self.finishing;
+        let Some(answer) = is_over.then_some(KeeperMessage::Drained {}).or(at_once) else { return };
+        runner.holds_since_ms = None;
+        if matches!(answer, KeeperMessage::Drained {}) {
+            (runner.wants, runner.told_drained) = (false, true);
+        }
+        if !hub.tell(runner.id, &answer) {
+            self.runner_is_lost(slot, now);
         }
     }
 

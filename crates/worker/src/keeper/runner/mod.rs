@@ -4,6 +4,7 @@
 //! without a slot. Both are stopped, fenced, killed and cleaned up like any other. Only the handling of their ends
 //! differs: [`ends`].
 
+mod amounts;
 mod backlog;
 mod catch_up;
 mod choose;
@@ -123,7 +124,7 @@ impl Runners {
     pub(super) fn has_work(&mut self, start: &Start) {
         let run = start.task.unwrap_or_default().run;
         self.drained.remove(&run);
-        self.with_locks.extend(start.has_locks.then_some(run));
+        self.with_locks.extend((start.has_locks || start.has_amounts).then_some(run));
         if start.group_goes_on {
             self.groups_that_go_on.insert((run, start.group));
         } else if start.group > 0 {

@@ -48,13 +48,26 @@ impl Keeper {
         for start in runs.into_iter().flat_map(|run| self.runners.suites.take_run(run)).collect::<Vec<_>>() {
             self.wait_in_suite(start);
         }
+        for start in std::mem::take(&mut self.queue) {
+            self.wait_for_slot(start, false);
+        }
     }
 
     /// Returns true if any runner of a suite that a template loads can execute the test.
     pub(super) fn is_of_suite(&self, start: &Start) -> bool {
         let run = start.task.unwrap_or_default().run;
+        is_shared(start) && self.is_ordinary(run, Needs::of(start)) && self.is_suite(run)
+    }
+
+    /// Returns true if these needs ask for no special runner. A suite in one process has none.
+    fn is_ordinary(&self, run: u64, needs: Needs) -> bool {
+        needs == ORDINARY || (self.is_whole(run) && needs.gpus <= self.options.gpus.count())
+    }
+
+    /// Returns true if a template loads the tests of this run.
+    pub(super) fn is_suite(&self, run: u64) -> bool {
         let runner = self.contexts.get(&run).and_then(Option::as_ref).and_then(|at| at.told().runner.as_ref());
-        is_shared(start) && Needs::of(start) == ORDINARY && runner.is_some_and(|runner| runner.programs.is_empty())
+        runner.is_some_and(|runner| runner.programs.is_empty())
     }
 
     /// Returns the number of attempts that wait for a slot.
@@ -73,7 +86,7 @@ impl Keeper {
         let held = self.slots[slot].held.needs();
         let Some(runner) = &self.slots[slot].runner else { return false };
         let run = runner.run;
-        let is_one = !runner.isolated && runner.reserved.is_none() && held == ORDINARY;
+        let is_one = !runner.isolated && runner.reserved.is_none() && self.is_ordinary(run, held);
         if !is_one || !self.runners.suites.known.contains_key(&run) {
             return false;
         }
@@ -94,14 +107,14 @@ impl Keeper {
         if !yields && !must_wait && self.catch_up(slot, now) {
             return true;
         }
-        let Some(runner) = &self.slots[slot].runner else { return true };
         let yields = yields || self.makes_way_for_check(run);
         let mut next = if yields || must_wait { Vec::new() } else { self.next_of_suite(slot, now) };
         next.truncate(takes);
-        if next.is_empty() {
+        if next.is_empty() || !self.provide_amounts(slot, run, &next, now) {
             self.nothing_of_suite(slot, now, yields);
             return true;
         }
+        let Some(runner) = &self.slots[slot].runner else { return true };
         let goes_on = next.first().copied() == self.following(runner);
         if !goes_on && !runner.wants && !self.runners.drained.contains(&run) {
             // A group of its own may arrive before the runner needs it.
@@ -170,7 +183,7 @@ impl Keeper {
     fn stands(&self, run: u64, but: Option<usize>, now: Now) -> Vec<Stand> {
         let pace = self.pace(run);
         let others = self.slots.iter().enumerate().filter(|(slot, _)| Some(*slot) != but);
-        let ordinary = others.filter(|(_, slot)| slot.held.needs() == ORDINARY);
+        let ordinary = others.filter(|(_, slot)| self.is_ordinary(run, slot.held.needs()));
         let runners = ordinary.filter_map(|(_, slot)| slot.runner.as_ref());
         let runners = runners.filter(|runner| runner.run == run && !runner.isolated && !runner.stopping);
         runners.map(|runner| stand(runner, pace, now)).collect()

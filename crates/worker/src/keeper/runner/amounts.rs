@@ -1,0 +1,60 @@
+//! Tests of a suite that hold amounts or locks. The next test may get its lease only after their result.
+
+use muster_frameworks::runner_protocol::KeeperMessage;
+use muster_proto::v1::Start;
+
+use super::super::state::{Keeper, Now};
+use super::doubt::held_by;
+use super::process::Runner;
+use super::stretch::run_of;
+
+impl Keeper {
+    /// Returns true if a runner outside slot `own` uses the amounts that this test shares with its group.
+    pub(super) fn waits_for_its_turn(&self, start: &Start, own: Option<usize>) -> bool {
+        let run = run_of(start);
+        if !(start.has_amounts && self.stays_whole(run, start.group) && self.is_suite(run)) {
+            return false;
+        }
+        let others = self.slots.iter().enumerate().filter(|(slot, _)| Some(*slot) != own);
+        let runners = others.filter_map(|(_, slot)| slot.runner.as_ref()).filter(|runner| runner.run == run);
+        runners.flat_map(held_by).any(|other| other.has_amounts && other.group == start.group)
+    }
+
+    /// Returns the answer for a runner that must not wait for its next test.
+    pub(super) fn answer_at_once(&self, runner: &Runner) -> Option<KeeperMessage> {
+        let start = &runner.current.first().filter(|_| self.is_suite(runner.run))?.start;
+        if start.has_locks && !self.is_whole(runner.run) {
+            // A fixture may use what the lock protects, and another process may get the lock next.
+            return Some(KeeperMessage::Drained {});
+        }
+        (start.has_locks || start.has_amounts).then_some(KeeperMessage::Later { token: start.token })
+    }
+
+    /// Returns false if other processes still have what the tests at these `places` of the suite need.
+    pub(super) fn provide_amounts(&mut self, slot: usize, run: u64, places: &[u64], now: Now) -> bool {
+        let tests = || places.iter().filter_map(|place| self.runners.suites.known.get(&run)?.waiting.get(place));
+        let gpus = tests().map(|start| start.gpus as usize).max().unwrap_or(0);
+        !tests().any(|start| self.waits_for_its_turn(start, Some(slot))) && self.provide_gpus(slot, gpus, now)
+    }
+
+    /// The only process of a suite gets GPUs with the first test that needs them, and keeps them.
+    fn provide_gpus(&mut self, slot: usize, gpus: usize, now: Now) -> bool {
+        let missing = gpus.saturating_sub(self.slots[slot].held.gpus.len());
+        if missing == 0 {
+            return true;
+        }
+        let free: Vec<usize> = self.free_gpus().take(missing).collect();
+        if free.len() < missing {
+            for other in (0..self.slots.len()).filter(|other| *other != slot) {
+                if !self.slots[other].held.gpus.is_empty()
+                    && self.slots[other].runner.as_ref().is_some_and(Runner::is_free)
+                {
+                    self.stop_runner(other, now);
+                }
+            }
+            return false;
+        }
+        self.slots[slot].held.gpus.extend(free);
+        true
+    }
+}
