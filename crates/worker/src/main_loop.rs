@@ -20,6 +20,7 @@ use crate::WorkerConfig;
 use crate::error::WorkerError;
 use crate::limits::{KEPT_LOOK_MS, LEAVE_MS_MAX, SHUTDOWN_MS_MAX, SLOTS_MAX};
 use crate::recovery::farewell;
+use crate::recovery::local_spool::declared_root;
 use crate::recovery::unreported::LeftOvers;
 use crate::report::Composed;
 use crate::restart::PendingRestart;
@@ -184,7 +185,9 @@ async fn workspaces(
 fn hello(config: &WorkerConfig) -> Result<RegisterWorker, WorkerError> {
     let mut process = own_identity().map_err(WorkerError::Identity)?;
     process.spool_mark = rand::random();
-    process.data_dir = config.data.root().as_os_str().as_encoded_bytes().to_vec().into();
+    let path = config.data.root().to_owned();
+    let root = declared_root(&path).map_err(|source| WorkerError::Directory { path, source })?;
+    process.data_dir = root.as_os_str().as_encoded_bytes().to_vec().into();
     Ok(RegisterWorker {
         name: config.name.clone(),
         nonce: rand::random(),

@@ -7,7 +7,7 @@ use std::fs::{self, Metadata, OpenOptions};
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use muster_proto::layout::DataDir;
 use muster_proto::v1::ProcessIdentity;
@@ -20,6 +20,12 @@ use crate::spool::{HEADER_BYTES, header};
 const MODE_OTHERS_WRITE: u32 = 0o022;
 /// Mode bit of a directory in which users cannot rename files of other users.
 const MODE_STICKY: u32 = 0o1000;
+
+/// Returns the path under which a worker declares its data directory. No spool is read behind `..` or a link.
+pub(crate) fn declared_root(root: &Path) -> std::io::Result<PathBuf> {
+    fs::create_dir_all(root)?;
+    root.canonicalize()
+}
 
 /// Same as [`recover_spool`], for a worker that declared `process`, which contains its data directory.
 ///
@@ -76,5 +82,22 @@ fn is_of_session(path: &Path, mark: u64) -> Result<bool, String> {
         None if bytes.len() < HEADER_BYTES => Ok(true),
         Some(header) if header.cookie == mark => Ok(true),
         _ => Err(format!("{} is not the spool of that session", path.display())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn declared_root_is_trusted() {
+        let dir = tempfile::tempdir().expect("a directory");
+        std::os::unix::fs::symlink(".", dir.path().join("link")).expect("a link");
+        for typed in ["project/../data", "link/data"] {
+            let root = declared_root(&dir.path().join(typed)).expect("created");
+            let process =
+                ProcessIdentity { data_dir: root.as_os_str().as_bytes().to_vec().into(), ..Default::default() };
+            assert_eq!(recover_neighbour(&process, 1).err(), None, "{typed}");
+        }
     }
 }
