@@ -1,4 +1,4 @@
-//! Tests of pytest suites whose tests hold amounts, such as GPUs.
+//! Tests of pytest suites whose tests hold locks, or amounts such as GPUs.
 
 mod support;
 
@@ -67,9 +67,28 @@ fn one_slot_keeps_the_order_of_mixed_tests() {
 }
 
 #[test]
-fn one_slot_keeps_fixtures_between_locked_tests() {
-    let Some(suite) = suite("[[override]]\ntests = '*'\nlocks = 'database'\n") else { return };
-    assert_as_pytest(&suite, suite.muster(&["--slots", "1"]));
+fn one_slot_runs_locked_tests_as_pytest_does() {
+    for tests in ["*", "*spaces]", "test_a.py*"] {
+        let Some(suite) = suite(&format!("[[override]]\ntests = '{tests}'\nlocks = 'database'\n")) else { return };
+        assert_as_pytest(&suite, suite.muster(&["--slots", "1"]));
+    }
+}
+
+/// The fixture is torn down before the first test returns its lock.
+#[test]
+fn failure_after_an_early_teardown_is_checked() {
+    let module = "\
+import pytest
+
+@pytest.fixture(scope='module')
+def rows(): yield [0]
+
+def test_adds(rows): rows.append(1)
+def test_reads(rows): assert rows == [0, 1]
+";
+    let config = "[[override]]\ntests = '*'\nlocks = 'database'\n";
+    let Some(suite) = Suite::new(&[("test_a.py", module), ("muster.toml", config)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(0).says("2 passed");
 }
 
 #[test]

@@ -107,6 +107,8 @@ pub(crate) const RUNNER_CONNECT_MS_MAX: u64 = 60_000;
 pub(crate) const RUNNER_RECONNECT_MS_MAX: u64 = 2_000;
 /// Maximum time that a runner may delay a teardown until it knows its next test. Usually it is told earlier.
 pub(crate) const RUNNER_HOLD_MS_MAX: u64 = 1_000;
+/// Time for which the only process of a suite waits for the lease of its next test, before it runs later ones.
+pub(crate) const GAP_WAIT_MS_MAX: u64 = RUNNER_HOLD_MS_MAX * 9 / 10;
 /// Maximum time that a runner waits for the next expected test of its group. It is longer than the delay from a change
 /// of leaders or a busy disk.
 pub(crate) const GROUP_WAIT_MS_MAX: u64 = 10_000;

@@ -290,6 +290,8 @@ class Runner:
         if self.checks.is_forgotten(entry):
             return self.checks.reminder(), ""
         note, has_exited = "", False
+        if self.checks.sequence.has_torn_down and not self.session._setupstate.stack:
+            self.checks.sequence.note_no_fixtures(entry["item"])
         self.checks.note_start(entry, self.setups.seconds)
         self.tear_down_before(item)
         began = _monotonic()

@@ -40,6 +40,8 @@ class Sequence:
         self.highest = self.last = -1
         # Fixtures that pytest would have kept may be gone.
         self.has_torn_down = False
+        # Files in the middle of which that has happened.
+        self.interrupted: set[str] = set()
         self.ran: set[str] = set()
         self.ran_by_file: dict[str, int] = {}
         # Files in which a failure was doubted, and whether their checks share one process.
@@ -63,6 +65,11 @@ class Sequence:
             self.highest = max(self.highest, self.last)
         return self.board.begin(self.last)
 
+    def note_no_fixtures(self, name: str) -> None:
+        """The test is about to begin, and nothing is set up."""
+        if file_of(name) in self.ran_by_file:
+            self.interrupted.add(file_of(name))
+
     def next_listed(self) -> str | None:
         return self.names[self.last + 1] if self.last + 1 < len(self.names) else None
 
@@ -76,7 +83,7 @@ class Sequence:
 
     def has_file_until(self, position: int) -> bool:
         file = file_of(self.names[position])
-        return self.ran_by_file[file] > bisect_left(self.files[file], position)
+        return file not in self.interrupted and self.ran_by_file[file] > bisect_left(self.files[file], position)
 
     def took(self, name: str, seconds: float) -> None:
         self.board.note(self.positions[name], seconds)
@@ -129,7 +136,7 @@ class Sequence:
 
     def is_in_order(self) -> bool:
         """Whether the last test ran behind all earlier tests, and no others."""
-        return self.last == self.highest < len(self.ran)
+        return self.last == self.highest < len(self.ran) and file_of(self.names[self.last]) not in self.interrupted
 
     def doubt(self, name: str, is_known: bool, collided: bool, start_s: float) -> dict[str, bool]:
         """Fields for the result of the last test, if its failure may come of the order or of a collision with another runner.

@@ -30,6 +30,16 @@ impl Keeper {
         (start.has_locks || start.has_amounts).then_some(KeeperMessage::Later { token: start.token })
     }
 
+    /// Keeps the only process of a suite from passing tests that still wait for their lease.
+    pub(super) fn keep_listed_order(&mut self, slot: usize, next: &mut Vec<u64>, now: Now) {
+        let may_lack = |runner: &&Runner| self.is_whole(runner.run) && !self.runners.drained.contains(&runner.run);
+        let Some(runner) = self.slots[slot].runner.as_ref().filter(may_lack) else { return };
+        let waits = runner.wants && !held_by(runner).any(|start| start.has_locks);
+        if let Some(suite) = self.runners.suites.known.get_mut(&runner.run) {
+            suite.cut_at_gap(next, runner.at, waits.then_some(now.monotonic_ms));
+        }
+    }
+
     /// Returns false if other processes still have what the tests at these `places` of the suite need.
     pub(super) fn provide_amounts(&mut self, slot: usize, run: u64, places: &[u64], now: Now) -> bool {
         let tests = || places.iter().filter_map(|place| self.runners.suites.known.get(&run)?.waiting.get(place));

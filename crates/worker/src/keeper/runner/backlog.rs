@@ -6,6 +6,7 @@ use muster_proto::v1::Start;
 
 use super::process::Opening;
 use super::stretch::Waiting;
+use crate::limits::GAP_WAIT_MS_MAX;
 
 /// Weight of the history in the average duration of a suite's tests.
 const AVERAGE_WEIGHT: u64 = 7;
@@ -26,6 +27,10 @@ pub(super) struct Suite {
     pub(super) runners: usize,
     /// Time until which no runner gets its tests, on the monotonic clock.
     paused_until_ms: Option<u64>,
+    /// Time until which the only process waits for a test that has no lease yet.
+    gap_until_ms: Option<u64>,
+    /// True once such a wait was in vain.
+    skips_gaps: bool,
 }
 
 impl Suite {
@@ -34,6 +39,18 @@ impl Suite {
         let index = start.task.unwrap_or_default().index;
         let begin = if whole { *self.begins.entry(start.group).or_insert(index) } else { index };
         u64::from(begin) << 32 | u64::from(index)
+    }
+
+    /// Ends the `next` tests of a runner that stands `at` before the first one that is missing. A test with a lock gets
+    /// its lease only after the previous one has ended. `waits_at_ms` is the time if the runner is waiting.
+    pub(super) fn cut_at_gap(&mut self, next: &mut Vec<u64>, at: Option<u64>, waits_at_ms: Option<u64>) {
+        let first = at.map_or(0, |at| index_at(at).wrapping_add(1));
+        if self.skips_gaps || next.first().is_none_or(|place| index_at(*place) < first) {
+            return;
+        }
+        next.truncate(next.iter().zip(first..).take_while(|(place, index)| index_at(**place) == *index).count());
+        let until_ms = self.gap_until_ms.or(waits_at_ms.map(|now_ms| now_ms + GAP_WAIT_MS_MAX));
+        self.gap_until_ms = until_ms.filter(|_| next.is_empty());
     }
 }
 
@@ -115,12 +132,13 @@ impl Suites {
     }
 
     pub(super) fn pauses_end_ms(&self) -> impl Iterator<Item = u64> {
-        self.known.values().filter_map(|suite| suite.paused_until_ms)
+        self.known.values().flat_map(|suite| [suite.paused_until_ms, suite.gap_until_ms]).flatten()
     }
 
     pub(super) fn end_pauses(&mut self, now_ms: u64) {
         for suite in self.known.values_mut() {
             suite.paused_until_ms.take_if(|until_ms| *until_ms <= now_ms);
+            suite.skips_gaps |= suite.gap_until_ms.take_if(|until_ms| *until_ms <= now_ms).is_some();
         }
     }
 
@@ -147,5 +165,25 @@ impl Suites {
             0 => wall_us.max(1),
             average => ((average * AVERAGE_WEIGHT + wall_us) / (AVERAGE_WEIGHT + 1)).max(1),
         };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gaps_are_awaited_until_one_stays_open() {
+        let mut suites = Suites::default();
+        let mut next = |mut places: Vec<u64>, at, now_ms| {
+            suites.end_pauses(now_ms);
+            suites.known.entry(1).or_default().cut_at_gap(&mut places, at, Some(now_ms));
+            places
+        };
+        assert_eq!(next(vec![0, 2], None, 0), [0]);
+        assert!(next(vec![2], Some(0), 0).is_empty());
+        assert_eq!(next(vec![1, 2, 4], Some(0), 1), [1, 2]);
+        assert!(next(vec![4, 6], Some(2), GAP_WAIT_MS_MAX).is_empty());
+        assert_eq!(next(vec![4, 6], Some(2), 2 * GAP_WAIT_MS_MAX), [4, 6]);
     }
 }

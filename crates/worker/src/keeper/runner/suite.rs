@@ -110,6 +110,7 @@ impl Keeper {
         let yields = yields || self.makes_way_for_check(run);
         let mut next = if yields || must_wait { Vec::new() } else { self.next_of_suite(slot, now) };
         next.truncate(takes);
+        self.keep_listed_order(slot, &mut next, now);
         if next.is_empty() || !self.provide_amounts(slot, run, &next, now) {
             self.nothing_of_suite(slot, now, yields);
             return true;
