@@ -92,6 +92,12 @@ def test_reads(rows): assert rows == [0, 1]
 }
 
 #[test]
+fn group_with_one_gpu_test_stays_together() {
+    let Some(suite) = suite("[[override]]\ntests = '*spaces]'\nresources = { gpu = 1 }\n") else { return };
+    assert_as_pytest(&suite, on_worker(&suite, "gpu=1", "--group-by file"));
+}
+
+#[test]
 fn suite_in_one_process_gets_its_gpu() {
     let Some(suite) = suite("") else { return };
     assert_as_pytest(&suite, on_worker(&suite, "gpu=2", "--needs gpu=1 -- --setup-show"));

@@ -152,13 +152,18 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
             Vec::new()
         },
         group_goes_on: state.index.next_of_group(at.run, task.group()).any(|next| !run.take_turns(at.index, next)),
-        holds: state.session(held.session).map_or_else(Vec::new, |session| held_by(session, task)),
+        holds: state.session(held.session).map_or_else(Vec::new, |session| held_by(session, run, task)),
     })
 }
 
-fn held_by(session: &Session, task: &Task) -> Vec<Resource> {
-    let amounts = session.amounts(task.fit()).into_iter();
-    amounts.map(|(name, amount)| Resource { name: name.to_owned(), amount }).collect()
+/// All tests of a serial group get its amounts, because a process keeps its slots and GPUs.
+fn held_by(session: &Session, run: &Run, task: &Task) -> Vec<Resource> {
+    let mut amounts = session.amounts(task.fit());
+    if let Some(group) = run.serial_group(task.group()).filter(|_| !session.shared.is_empty()) {
+        let of_group = session.resources().keys().map(|name| (name.as_str(), session.held_by_group(group, name)));
+        amounts.extend(of_group.filter(|(_, amount)| *amount > 0));
+    }
+    amounts.into_iter().map(|(name, amount)| Resource { name: name.to_owned(), amount }).collect()
 }
 
 /// Returns the context that all leases of a run share.

@@ -3,7 +3,7 @@
 mod harness;
 
 use harness::{World, task};
-use muster_core::{State, invariants, schedule};
+use muster_core::{State, invariants, schedule, view};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;
@@ -57,6 +57,25 @@ fn whole_group_holds_only_its_largest_amount() {
         world.finish(ended, Outcome::Passed).expect("leased");
         assert_eq!(grant(&mut world), next, "after {ended}");
     }
+}
+
+#[test]
+fn group_waits_for_the_amounts_of_all_its_tests() {
+    let mut world = suite(&[(A, 1), (B, 1), (B, 2), (B + 1, 1)]);
+    add_worker(&mut world, 2, true);
+    assert_eq!(grant(&mut world), [0, 3]);
+    for (ended, next) in [(0, &[][..]), (3, &[1, 2])] {
+        world.finish(ended, Outcome::Passed).expect("leased");
+        assert_eq!(grant(&mut world), next, "after {ended}");
+    }
+    assert_eq!(view::lease(&world.state, TaskRef::at(1, 1)).expect("leased").holds, gpus(2));
+}
+
+#[test]
+fn test_that_fits_nowhere_holds_up_no_other() {
+    let mut world = suite(&[(A, 1), (A, 3), (A, 1)]);
+    add_worker(&mut world, 2, true);
+    assert_eq!(grant(&mut world), [0, 2]);
 }
 
 #[test]

@@ -46,7 +46,7 @@ pub use grant_ahead::grant_ahead;
 pub(crate) use grant_ahead::idle_slots;
 
 use demand::Demand;
-use place::Rooms;
+use place::{Rooms, SessionCapacity};
 use stretch::Stretch;
 pub(crate) use stretch::file_of;
 pub(crate) use work::has_stretches;
@@ -116,11 +116,17 @@ impl<'a> Plan<'a> {
 
     /// Offers work that no session has begun to the session that fits best.
     fn offer(&mut self, pick: Pick) {
-        let room = self.rooms.best_for(pick.queue, &self.work, |room| pick.group == 0 || !room.is_full());
+        let rest = self.rooms.rest_of_group(pick, &self.work);
+        let fits_rest = |room: &SessionCapacity<'_>| rest.iter().all(|queue| room.fits(*queue, 0, &self.work));
+        let room =
+            self.rooms.best_for(pick.queue, &self.work, |room| pick.group == 0 || (!room.is_full() && fits_rest(room)));
         match room {
             Some(room) => self.grant(room, pick),
-            None if self.rooms.best_for(pick.queue, &self.work, |_| true).is_some() => self.work.park(pick),
-            None => self.work.set_aside(pick.queue, self.rooms.has_held_back),
+            None if self.rooms.best_for(pick.queue, &self.work, |_| true).is_none() => {
+                self.work.set_aside(pick.queue, self.rooms.has_held_back);
+            }
+            None if rest.is_empty() => self.work.park(pick),
+            None => self.work.skip(pick),
         }
     }
 

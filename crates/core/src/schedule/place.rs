@@ -148,6 +148,19 @@ impl<'a> Rooms<'a> {
         places.into_iter().find(|at| willing(&self.rooms[*at]) && self.rooms[*at].fits(queue, 0, work))
     }
 
+    /// Returns the other queues of the task's serial group, if some worker could run all its tests.
+    pub(super) fn rest_of_group(&self, pick: Pick, work: &Work<'_>) -> Vec<QueueId> {
+        let Some(group) = work.serial_group(pick.queue, pick.group) else { return Vec::new() };
+        let rest: Vec<_> = work.queues_of(group).filter(|queue| *queue != pick.queue).collect();
+        let takes_all = |session: &Session| {
+            session.serial_groups
+                && !session.draining()
+                && self.state.trust(session.name()) == Trust::Full
+                && work.queues_of(group).all(|queue| session.could_ever_fit(work.fit(queue)))
+        };
+        if rest.is_empty() || self.state.sessions().any(takes_all) { rest } else { Vec::new() }
+    }
+
     /// Returns this session if it has room for one task of this queue.
     pub(super) fn of_session(&self, session: u64, queue: QueueId, work: &Work<'_>) -> Option<usize> {
         let at = self.rooms.binary_search_by_key(&session, |room| room.session.id()).ok()?;
@@ -376,7 +389,7 @@ impl<'a> SessionCapacity<'a> {
     }
 
     /// `begun` is the task's group if the session has begun it, otherwise 0.
-    fn fits(&self, queue: QueueId, begun: u32, work: &Work<'_>) -> bool {
+    pub(super) fn fits(&self, queue: QueueId, begun: u32, work: &Work<'_>) -> bool {
         let fit = work.fit(queue);
         self.trust_in(work.run(queue)).allows(fit)
             && self.session.could_ever_fit(fit)

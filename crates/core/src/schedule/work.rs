@@ -278,6 +278,11 @@ impl<'a> Work<'a> {
         }
     }
 
+    /// Leaves out the most urgent group, because it must wait. Later groups may go.
+    pub(super) fn skip(&mut self, pick: Pick) {
+        self.queues.get_mut(&pick.queue).expect("it was looked at").ranked.next();
+    }
+
     /// Brings back the groups that were set aside, because a session has room for another group again.
     pub(super) fn unpark(&mut self) {
         for (line, key, source) in std::mem::take(&mut self.parked) {

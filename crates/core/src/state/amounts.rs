@@ -55,10 +55,13 @@ impl Session {
 
     /// Returns the part of an amount that the `serial` group does not hold.
     pub(crate) fn beyond_group(&self, name: &str, amount: u64, serial: Option<GroupKey>) -> u64 {
-        let Some(group) = serial else { return amount };
+        amount.saturating_sub(serial.map_or(0, |group| self.held_by_group(group, name)))
+    }
+
+    pub(crate) fn held_by_group(&self, group: GroupKey, name: &str) -> u64 {
         let bound = |value| (group, name.to_owned(), value, value);
         let largest = self.shared.range(bound(0)..=bound(u64::MAX)).next_back();
-        amount.saturating_sub(largest.map_or(0, |(_, _, held, _)| *held))
+        largest.map_or(0, |(_, _, held, _)| *held)
     }
 
     pub(super) fn reserve_amounts(&mut self, token: u64, fit: Option<&Fit>, serial: Option<GroupKey>) {

@@ -3,10 +3,11 @@
 use muster_frameworks::runner_protocol::KeeperMessage;
 use muster_proto::v1::Start;
 
+use super::super::needs::Needs;
 use super::super::state::{Keeper, Now};
 use super::doubt::held_by;
 use super::process::Runner;
-use super::stretch::run_of;
+use super::stretch::{index_of, run_of};
 
 impl Keeper {
     /// Returns true if a runner outside slot `own` uses the amounts that this test shares with its group.
@@ -18,6 +19,17 @@ impl Keeper {
         let others = self.slots.iter().enumerate().filter(|(slot, _)| Some(*slot) != own);
         let runners = others.filter_map(|(_, slot)| slot.runner.as_ref()).filter(|runner| runner.run == run);
         runners.flat_map(held_by).any(|other| other.has_amounts && other.group == start.group)
+    }
+
+    /// Returns the queue position of the first listed test that runs in one process with the one `at`.
+    pub(super) fn first_of_group(&self, at: usize) -> usize {
+        let kind = |start: &Start| (run_of(start), start.group, start.isolate, Needs::of(start));
+        let own @ (run, group, ..) = kind(&self.queue[at]);
+        if !(self.is_suite(run) && self.stays_whole(run, group)) {
+            return at;
+        }
+        let alike = self.queue.iter().enumerate().filter(|(_, start)| kind(start) == own);
+        alike.min_by_key(|(_, start)| index_of(start)).map_or(at, |(first, _)| first)
     }
 
     /// Returns the answer for a runner that must not wait for its next test.

@@ -157,7 +157,8 @@ impl Keeper {
         let run = self.slots[slot].runner.as_ref().map_or(0, |runner| runner.run);
         self.another_suite_waits(run, now)
             || others.any(|start| match self.room_for(Needs::of(start)) {
-                StartCheck::Enough => is_shared(start) && self.claimant(start) == Some(slot),
+                _ if is_shared(start) && self.claimant(start) == Some(slot) => true,
+                StartCheck::Enough => false,
                 StartCheck::TooFewSlots => true,
                 StartCheck::TooFewGpus => self.slots[slot].held.needs().gpus > 0,
             })

@@ -106,7 +106,8 @@ impl Keeper {
     /// Returns true if a test that the check would repeat has not ended.
     fn has_earlier_tests(&self, start: &Start, shares: bool) -> bool {
         let run = run_of(start);
-        let mut open = self.runners_of(run).flat_map(held_by).chain(self.runners.suites.tests_of(run));
+        let special = self.queue.iter().filter(|other| other.has_amounts && !other.isolate && run_of(other) == run);
+        let mut open = self.runners_of(run).flat_map(held_by).chain(self.runners.suites.tests_of(run)).chain(special);
         open.any(|other| index_of(other) < index_of(start) && (shares || scope_of(other) == scope_of(start)))
     }
 

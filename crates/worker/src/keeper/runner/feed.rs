@@ -85,6 +85,7 @@ impl Keeper {
         let Runner { run, group, claims: begun, .. } = runner;
         let needs = self.slots[slot].held.needs();
         pick(&self.queue, &Asking { run: *run, needs, group: *group, stays, begun, taken: &taken, pinned })
+            .map(|at| self.first_of_group(at))
             .filter(|at| !self.waits_for_its_turn(&self.queue[*at], Some(slot)))
     }
 
