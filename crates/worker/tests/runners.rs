@@ -5,7 +5,7 @@ mod support;
 use muster_proto::Bytes;
 use muster_proto::v1::{
     EndRunners, Expectation, KeeperExited, Outcome, RunContext, RunDrained, RunnerSpec, Start, Stop, StopCause,
-    keeper_event, keeper_request,
+    TaskRef, keeper_event, keeper_request,
 };
 use muster_worker::limits::SESSION_OVER_MS;
 use support::{Keeper, RUN, is_running, wait_for, wait_gone};
@@ -120,6 +120,36 @@ fn pinned_test_waits_for_its_runner() {
     assert!(ends[&2].message.contains("sees 4 "), "{}", ends[&2].message);
     assert!(ends.values().all(|exited| exited.reported() == Outcome::Passed));
     assert_ne!(pid_of(&ends[&1]), pid_of(&ends[&2]));
+}
+
+#[test]
+fn idle_runner_hands_its_group_to_a_gpu_runner() {
+    let mut keeper = keeper_with(3, "fork", true);
+    for (token, group, gpus) in [(1, 0, 2), (2, 5, 0), (3, 5, 2)] {
+        let start = Start { group, gpus, ..test(&keeper, token, "gpus") };
+        keeper.begin(start);
+        assert_eq!(keeper.exited().reported(), Outcome::Passed);
+    }
+}
+
+#[test]
+fn another_run_divides_no_whole_group() {
+    let mut keeper = keeper_with(2, "fork", true);
+    begin(&mut keeper, 1, "hang");
+    keeper.started();
+    let member = |keeper: &Keeper, token| Start { group: 5, ..test(keeper, token, "pass") };
+    keeper.begin(member(&keeper, 2));
+    let pid = pid_of(&keeper.exited());
+    keeper.send(keeper_request::Kind::Learn(RunContext {
+        run: RUN + 1,
+        run_id: "other".into(),
+        ..keeper.context(ENV)
+    }));
+    let other = Start { task: Some(TaskRef::at(RUN + 1, 0)), ..keeper.task(5, &["true"]) };
+    keeper.begin_all(vec![member(&keeper, 3), member(&keeper, 4), other]);
+    let ends = [(); 3].map(|()| keeper.exited());
+    assert_eq!(ends.each_ref().map(|end| end.token), [3, 4, 5]);
+    assert_eq!(pid_of(&ends[1]), pid);
 }
 
 #[test]

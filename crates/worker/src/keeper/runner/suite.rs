@@ -222,7 +222,20 @@ impl Keeper {
         let of_run = |other: &Runner| other.run == runner.run && !other.stopping;
         let siblings = self.slots.iter().filter_map(|slot| slot.runner.as_ref()).filter(|other| of_run(other)).count();
         let is_due = siblings > 1 || runner.since_ms + SUITE_TURN_MS <= now.monotonic_ms;
-        is_due && self.slots.iter().all(|slot| !slot.is_free()) && self.someone_has_no_slot(runner.run)
+        is_due
+            && self.slots.iter().all(|slot| !slot.is_free())
+            && self.someone_has_no_slot(runner.run)
+            && !self.must_go_on(runner)
+    }
+
+    /// Returns true if tests wait that belong in this runner's process.
+    fn must_go_on(&self, runner: &Runner) -> bool {
+        let Some(suite) = self.runners.suites.known.get(&runner.run) else { return false };
+        if self.is_whole(runner.run) {
+            return !suite.waiting.is_empty();
+        }
+        let next = self.following(runner).and_then(|place| suite.waiting.get(&place));
+        next.is_some_and(|next| next.group == runner.group && self.stays_whole(runner.run, next.group))
     }
 
     /// Returns true if attempts of another run wait and that run has no slot.
