@@ -72,3 +72,22 @@ fn too_large_program_comes_in_large_parts() {
         assert_eq!(grant(&mut world, &[session]), granted);
     }
 }
+
+#[test]
+fn program_goes_where_all_its_tests_fit() {
+    let labels = vec![KeyValue { key: "database".into(), value: "yes".into() }];
+    let test =
+        |name: &str| TaskSpec { item: name.into(), name: name.into(), group: WHOLE_GROUP_MIN, ..Default::default() };
+    let runner = Some(RunnerSpec { programs: vec![TestProgram::default()], ..Default::default() });
+    let tests = vec![test("p a"), TaskSpec { needs: labels.clone(), ..test("p b") }];
+    let mut world = World::with_run(RunOptions { runner, ..Default::default() }, tests);
+    let plain = worker(&mut world, "plain", 9);
+    let able = world.register_as(RegisterWorker {
+        name: "able".into(),
+        slots: 1,
+        leases_max: 9,
+        labels,
+        ..Default::default()
+    });
+    assert_eq!([plain, able].map(|session| grant(&mut world, &[session])), [0, 2]);
+}

@@ -148,13 +148,15 @@ impl<'a> Rooms<'a> {
         places.into_iter().find(|at| willing(&self.rooms[*at]) && self.rooms[*at].fits(queue, 0, work))
     }
 
-    /// Returns the other queues of the task's serial group, if some worker could run all its tests.
+    /// Returns the other queues of the task's serial group or program, if some worker could run all its tests.
     pub(super) fn rest_of_group(&self, pick: Pick, work: &Work<'_>) -> Vec<QueueId> {
-        let Some(group) = work.serial_group(pick.queue, pick.group) else { return Vec::new() };
+        if work.serial_group(pick.queue, pick.group).is_none() && work.program_size(pick) == 0 {
+            return Vec::new();
+        }
+        let group = (work.run(pick.queue), pick.group);
         let rest: Vec<_> = work.queues_of(group).filter(|queue| *queue != pick.queue).collect();
         let takes_all = |session: &Session| {
-            session.serial_groups
-                && !session.draining()
+            !session.draining()
                 && self.state.trust(session.name()) == Trust::Full
                 && work.queues_of(group).all(|queue| session.could_ever_fit(work.fit(queue)))
         };
