@@ -67,7 +67,9 @@ def compile_beside(here: str) -> int:
         import py_compile
 
         for name in [name for name in os.listdir(here) if name.endswith(".py") and name != last] + [last]:
-            py_compile.compile(os.path.join(here, name), doraise=True)
+            # The parent may have imported it meanwhile.
+            if not os.path.exists(importlib.util.cache_from_source(os.path.join(here, name))):
+                py_compile.compile(os.path.join(here, name), doraise=True)
     finally:
         os._exit(0)
 
@@ -81,9 +83,9 @@ def main():
     collects = gc.isenabled()
     gc.disable()
     reason = unfit()
-    if compiler:
-        os.waitpid(compiler, 0)
     if reason:
+        if compiler:
+            os.waitpid(compiler, 0)
         return refuse(reason)
     import importlib.util
 
@@ -94,6 +96,8 @@ def main():
     spec.loader.exec_module(package)
     from muster_pytest import entry
 
+    if compiler:
+        os.waitpid(compiler, 0)
     if hasattr(gc, "freeze"):
         # Makes all objects old without looking at them.
         gc.freeze()
