@@ -9,6 +9,7 @@ What seems slower is measured a few times more first, since machines are shared.
 Needs Python with venv, and PyPI (the first time).
 """
 
+import os
 import shutil
 import sys
 from collections.abc import Callable
@@ -83,6 +84,13 @@ def sleeping(before: int, after: int) -> Files:
     return spread(1, f"import time\n\n\n{test}")
 
 
+def with_amounts() -> Files:
+    """Two modules with fixtures, whose tests each hold half of the processors. So no test can be leased ahead."""
+    test = f"@pytest.mark.parametrize('step', range(5))\ndef test_step(shared, step):\n    time.sleep({SLEEP_S / 10})\n"
+    config = f"[[override]]\ntests = '*'\nresources = {{ cpu = {max(1, len(os.sched_getaffinity(0)) // 2)} }}\n"
+    return {"muster.toml": config} | spread(2, f"import time\n\n\n{fixture('module')}{test}")
+
+
 PARAMETRISED = fixture("module", ", params=range(5)", "request")
 SUITES: dict[str, Callable[[int], Files]] = {
     "functions": lambda tests: spread(6, functions(tests // 6)),
@@ -97,6 +105,7 @@ SUITES: dict[str, Callable[[int], Files]] = {
     "mixed": mixed,
     "slow-alone": lambda _: sleeping(0, 0),
     "slow-between": lambda tests: sleeping(tests // 3, tests // 3),
+    "slow-amounts": lambda _: with_amounts(),
 }
 
 
