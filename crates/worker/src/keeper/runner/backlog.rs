@@ -49,7 +49,7 @@ impl Suite {
             return;
         }
         next.truncate(next.iter().zip(first..).take_while(|(place, index)| index_at(**place) == *index).count());
-        let until_ms = self.gap_until_ms.or(waits_at_ms.map(|now_ms| now_ms + GAP_WAIT_MS_MAX));
+        let until_ms = self.gap_until_ms.or_else(|| waits_at_ms.map(|now_ms| now_ms + GAP_WAIT_MS_MAX));
         self.gap_until_ms = until_ms.filter(|_| next.is_empty());
     }
 }

@@ -134,8 +134,7 @@ impl Keeper {
 
     /// Takes the test at this position out of the queue, and more tests of the same program if the runner accepts them.
     fn batch(&mut self, slot: usize, at: usize, together: bool) -> Vec<Start> {
-        // A program may run the tests of a batch in parallel, so a test with its own GPU gets no batch.
-        // Nor does a test of a suite, whose order must be kept.
+        // A batch may run in parallel and in any order, which suits neither a test with its own GPU nor a suite.
         let alone = self.queue[at].gpus > 0 || self.is_suite(run_of(&self.queue[at]));
         let takes = self.slots[slot].runner.as_ref().filter(|_| !alone).map_or(1, |runner| runner.takes as usize);
         let (parts, bytes_max) = match together {
