@@ -25,7 +25,7 @@ mod workspace;
 use std::process::ExitCode;
 
 use muster_frameworks::cargo::capture;
-use muster_frameworks::go::capture as capture_go;
+use muster_frameworks::go::{capture as capture_go, link};
 
 /// With glibc's allocator, a coordinator under load spends a fifth of its time on memory management.
 #[global_allocator]
@@ -48,6 +48,7 @@ fn main() -> ExitCode {
         Some(cmd::MEMBER) => return cmd::become_member(words),
         Some(cmd::CAPTURE) => return capture::program_main(words),
         Some(cmd::CAPTURE_GO) => return capture_go::program_main(words),
+        Some(link::COMMAND) => return link::tool_main(words),
         _ => {}
     }
     let cli = match own_variables::tidy().and_then(|()| args::Cli::from_command_line()) {

@@ -3,6 +3,8 @@
 
 #[path = "go/json.rs"]
 mod json;
+#[path = "go/linking.rs"]
+mod linking;
 #[path = "go/output.rs"]
 mod output;
 #[path = "go/sizes.rs"]

@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use super::arguments::Arguments;
+use super::link;
 use super::profile::Profile;
 use crate::go::request::{GoError, Request};
 
@@ -14,13 +15,15 @@ pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Resul
     let quoted = || {
         let path = program.to_str()?;
         let quote = ['\'', '"'].into_iter().find(|quote| !path.contains(*quote))?;
-        Some(format!("{quote}{path}{quote} {word}"))
+        Some(format!("{quote}{path}{quote}"))
     };
-    let exec = quoted().ok_or_else(|| GoError::Quotes(program.to_owned()))?;
+    let muster = quoted().ok_or_else(|| GoError::Quotes(program.to_owned()))?;
     let Arguments { packages, flags, own, .. } = request.arguments;
     let mut command = Command::new("go");
     // These flags override values from GOFLAGS.
-    command.args(["test", verbosity_flag(), "-json=false", "-exec", &exec]);
+    command.args(["test", verbosity_flag(), "-json=false", "-exec", &format!("{muster} {word}")]);
+    // The user's own `-toolexec` comes later, and replaces this one.
+    command.args(link::flag(&muster).filter(|_| !flags.iter().any(|flag| flag == "-a")));
     // Any count keeps Go from using cached results.
     let has_count = std::env::var("GOFLAGS").is_ok_and(|flags| flags.contains("-count="));
     command.args((!has_count).then_some("-count=1"));

@@ -8,13 +8,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use super::link;
+use super::request::KEEP_VARIABLE;
 use super::starts::ring;
 use crate::capture::{FILE_VARIABLE, Start, finish, here, note, program, text};
 
 /// File that Go puts beside each program: the source of its `main`, which names all tests.
 pub(super) const MAIN: &str = "_testmain.go";
-/// Variable for the directory in which programs are kept.
-pub const KEEP_VARIABLE: &str = "MUSTER_CAPTURE_KEEP";
 
 /// Runs in place of a test program. `words` are the path and the arguments of that program.
 pub fn program_main(words: impl Iterator<Item = OsString>) -> ExitCode {
@@ -51,6 +51,7 @@ fn keep(program: &Path, home: &Path) -> io::Result<PathBuf> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         made => made?,
     }
+    link::remember(program, &kept, home)?;
     Ok(kept)
 }
 

@@ -1,6 +1,6 @@
 //! Creates the list of a module's tests: `go test` builds the test programs, and muster lists their tests.
 
-use crate::go::request::{GoError, Request};
+use crate::go::request::{GoError, KEEP_VARIABLE, Request};
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 
 use super::arguments::{Arguments, with_joined_values};
 use super::build::{self};
-use super::capture::{KEEP_VARIABLE, room};
+use super::capture::room;
 use super::listing;
 use super::names;
 use super::profile::Profile;

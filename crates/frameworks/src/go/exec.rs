@@ -8,18 +8,31 @@ use std::env;
 /// # Errors
 /// Returns a message if a quote is not closed.
 pub(super) fn wrapper(given: Option<&str>) -> Result<Vec<String>, String> {
-    let in_flags = exec_in(&env::var("GOFLAGS").unwrap_or_default());
+    let in_flags = value_in(&env::var("GOFLAGS").unwrap_or_default(), "exec");
     match given.or(in_flags.as_deref()).filter(|command| !command.is_empty()) {
         Some(command) => shlex::split(command).ok_or_else(|| format!("-exec {command}: a quote is not closed")),
         None => Ok(Vec::from_iter(of_platform())),
     }
 }
 
-/// Returns the last value of `-exec` in the text of `GOFLAGS`.
-fn exec_in(flags: &str) -> Option<String> {
-    // For Go, a quote within a flag is a plain character.
-    let flags = shlex::split(flags).unwrap_or_else(|| flags.split_whitespace().map(str::to_owned).collect());
-    flags.iter().rev().find_map(|flag| flag.trim_start_matches('-').strip_prefix("exec=").map(str::to_owned))
+/// Returns the last value of a flag in the text of `GOFLAGS`.
+pub(super) fn value_in(flags: &str, name: &str) -> Option<String> {
+    let values = fields(flags).filter_map(|flag| flag.trim_start_matches('-').strip_prefix(name)?.strip_prefix('='));
+    values.last().map(str::to_owned)
+}
+
+/// Splits as Go does: a quote counts only at the start of a word, and nothing is escaped.
+pub(super) fn fields(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        text = text.trim_ascii_start();
+        let parts = match text.chars().next()? {
+            quote @ ('\'' | '"') => text[1..].split_once(quote),
+            _ => text.split_once(|char: char| char.is_ascii_whitespace()),
+        };
+        let word;
+        (word, text) = parts.unwrap_or((text, ""));
+        Some(word)
+    })
 }
 
 /// Returns the program that Go looks for if it builds for another platform, such as `go_js_wasm_exec`.
@@ -34,6 +47,8 @@ mod tests {
 
     #[test]
     fn exec_is_found_beside_quotes() {
+        let exec_in = |flags| value_in(flags, "exec");
+        assert_eq!(exec_in("-run=it's -exec=sudo -skip=it's -toolexec=x").as_deref(), Some("sudo"));
         assert_eq!(exec_in("-exec=a '-exec=sudo -E'").as_deref(), Some("sudo -E"));
         assert_eq!(exec_in("-run=it's -exec=sudo").as_deref(), Some("sudo"));
     }

@@ -11,6 +11,7 @@ pub mod capture;
 pub mod collect;
 pub mod detect;
 mod exec;
+pub mod link;
 mod listing;
 mod names;
 pub mod pattern;

@@ -7,6 +7,9 @@ use std::process::ExitStatus;
 use crate::go::arguments::Arguments;
 use crate::go::stop::Stop;
 
+/// Variable for the directory in which programs are kept.
+pub(super) const KEEP_VARIABLE: &str = "MUSTER_CAPTURE_KEEP";
+
 /// Request for a list of tests.
 #[derive(Debug)]
 pub struct Request<'a> {
@@ -14,7 +17,7 @@ pub struct Request<'a> {
     pub cwd: &'a Path,
     /// Root of the module or workspace.
     pub base: &'a Path,
-    /// Directory for the programs, which exist as long as it does.
+    /// Directory for the programs, which exist as long as it does. Those of earlier runs are beside it.
     pub dir: &'a Path,
     /// Path of this program, and the argument that makes it run [`super::capture::program_main`].
     pub capture: (&'a Path, &'a str),
