@@ -1,5 +1,7 @@
 //! Tests `muster run` on cargo projects.
 
+#[path = "cargo/settings.rs"]
+mod settings;
 mod support;
 
 use std::collections::BTreeMap;
@@ -409,8 +411,12 @@ fn bypassing_muster_is_an_error() {
     let project = Project::new("workspace");
     let script = format!("case $1 in */surroundings-*) exit 0;; esac\nexec {} capture \"$@\"\n", support::MUSTER);
     let path = runner(&project, &script);
+    // A wrapper of cargo sets a runner that muster cannot know.
     let config = format!("target.{}.runner='{}'", triple(), path.display());
-    let words = ["--", "-p", "alpha", "--lib", "--tests", "--config", config.as_str()];
-    project.run(&words).exits(5).says("alpha::surroundings").says("without muster");
+    let wrapper = format!("#!/bin/sh\nPATH=${{PATH#*:}}; exec cargo --config \"{config}\" \"$@\"\n");
+    fs::set_permissions(project.sandbox.write("bin/cargo", wrapper), fs::Permissions::from_mode(0o755)).expect("ours");
+    let mut muster = project.muster(&["--", "-p", "alpha", "--lib", "--tests"]);
+    muster.env("PATH", format!("{}:{}", project.sandbox.path("bin").display(), std::env::var("PATH").expect("set")));
+    project.sandbox.start_command("run", muster).wait().exits(5).says("alpha::surroundings").says("without muster");
     assert!(project.ends().is_empty(), "nothing has run");
 }

@@ -7,6 +7,8 @@ mod json;
 mod linking;
 #[path = "go/output.rs"]
 mod output;
+#[path = "go/settings.rs"]
+mod settings;
 #[path = "go/sizes.rs"]
 mod sizes;
 mod support;

@@ -91,23 +91,33 @@ fn is_for_pytest(args: &RunArgs) -> bool {
 }
 
 fn find_cargo(args: &RunArgs, place: &ProjectDir) -> Result<Found, Vec<String>> {
-    let manifest = cargo::detect::detect(&place.cwd, &place.root, &args.paths)?;
+    let here = cargo::detect::detect(&place.cwd, &place.root, &args.paths);
+    // The option may be meant for another tool.
+    let sure = here.is_ok();
+    let named = cargo::arguments::manifest_in(&args.command)
+        .filter(|path| args.paths.is_empty() && path.ends_with("Cargo.toml"));
+    let manifest = here.or_else(|looked| named.map(|path| place.cwd.join(path)).ok_or(looked))?;
     let (why, at) = (manifest.display().to_string(), directory_of(&manifest));
     let path = (!args.paths.is_empty()).then_some(manifest);
     let chosen = Chosen::Programs { framework: Framework::Cargo.name().to_owned(), path, words: args.command.clone() };
-    Ok(Found { name: Framework::Cargo.name().to_owned(), why, sure: true, at, chosen })
+    Ok(Found { name: Framework::Cargo.name().to_owned(), why, sure, at, chosen })
 }
 
 fn find_go(args: &RunArgs, place: &ProjectDir) -> Result<Found, Vec<String>> {
-    let mark = go::detect::detect(&place.cwd, &place.root, &args.paths)?;
-    let packages = args.paths.iter().map(|path| go::detect::pattern(&place.cwd, path));
+    // Wrong arguments are reported once Go is chosen.
+    let arguments = go::arguments::Arguments::read(&args.command).unwrap_or_default();
+    let cwd = arguments.dir_in(&place.cwd);
+    let here = go::detect::detect(&place.cwd, &place.root, &args.paths);
+    let sure = here.is_ok();
+    let mark = here.or_else(|_| go::detect::detect(&cwd, &place.root, &args.paths))?;
+    let packages = args.paths.iter().map(|path| go::detect::pattern(&cwd, path));
     // By default Go limits the time for all tests of a package together. A timeout for each test replaces that limit.
     let limited = args.policy.timeout.is_some() && !go::arguments::has_timeout(&args.command);
     let no_limit = limited.then(|| go::arguments::NO_TIMEOUT.into());
     let words = no_limit.into_iter().chain(packages).chain(args.command.iter().cloned()).collect();
     let chosen = Chosen::Programs { framework: Framework::Go.name().to_owned(), path: None, words };
     let (why, at) = (mark.display().to_string(), directory_of(&mark));
-    Ok(Found { name: Framework::Go.name().to_owned(), why, sure: true, at, chosen })
+    Ok(Found { name: Framework::Go.name().to_owned(), why, sure, at, chosen })
 }
 
 fn find_pytest(args: &RunArgs, place: &ProjectDir) -> Result<Found, Vec<String>> {

@@ -2,12 +2,15 @@
 
 use std::ffi::{OsStr, OsString};
 
+use super::config::values_of;
 use super::harness_words::Words;
 use crate::refused::{Refused, refuse};
 
 /// Both halves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Arguments {
+    /// Name after `+`, as in `cargo +nightly test`.
+    pub toolchain: Option<String>,
     /// Arguments for `cargo test`.
     pub cargo: Vec<OsString>,
     /// Arguments for the harness, which select the tests.
@@ -36,7 +39,8 @@ impl Arguments {
     /// # Errors
     /// Returns a message for an option that muster cannot pass on.
     pub fn read(words: &[OsString]) -> Result<Self, String> {
-        let mut halves = words.splitn(2, |word| word == "--");
+        let toolchain = words.first().and_then(|word| word.to_str()?.strip_prefix('+')).map(str::to_owned);
+        let mut halves = words[usize::from(toolchain.is_some())..].splitn(2, |word| word == "--");
         let cargo = halves.next().unwrap_or_default().to_vec();
         let harness = halves.next().unwrap_or_default().to_vec();
         for word in &cargo {
@@ -52,7 +56,7 @@ impl Arguments {
                 value_follows = super::harness_words::takes_value(&word.to_string_lossy());
             }
         }
-        Ok(Self { cargo, harness, short_messages })
+        Ok(Self { toolchain, cargo, harness, short_messages })
     }
 
     /// Returns true if the harness is asked to show the output of passing tests.
@@ -60,6 +64,12 @@ impl Arguments {
         let harness: Vec<String> = self.harness.iter().map(|word| word.to_string_lossy().into_owned()).collect();
         Words::read(&harness).shows_output
     }
+}
+
+/// Returns the value of `--manifest-path`.
+pub fn manifest_in(words: &[OsString]) -> Option<String> {
+    let cargo = words.iter().take_while(|word| *word != "--").map(|word| word.to_string_lossy().into_owned());
+    values_of("--manifest-path", &cargo.collect::<Vec<_>>()).pop().map(str::to_owned)
 }
 
 /// Removes `--message-format`, which muster sets itself. Returns true if its value is `short`.

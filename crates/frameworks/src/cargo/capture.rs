@@ -11,7 +11,7 @@ use crate::capture::{finish, here, note, program, text};
 
 /// Name under which muster replaces `rustdoc` while cargo runs.
 pub const RUSTDOC: &str = "rustdoc";
-/// Variable for the original value of `RUSTDOC`.
+/// Variable for the `rustdoc` that cargo would have started.
 pub const REAL_RUSTDOC_VARIABLE: &str = "MUSTER_CAPTURE_RUSTDOC";
 
 /// Returns true if cargo started this process in place of `rustdoc`.

@@ -15,10 +15,11 @@ use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 use super::arguments::Arguments;
 use super::artifacts::{self, Artifacts};
 use super::capture::{self, REAL_RUSTDOC_VARIABLE, RUSTDOC, Start};
+use super::config::{Config, variable_for};
 use super::harness_words::{Words, kept};
 use super::listing::{ListCommand, list_all};
 use super::manifest::{Harness, harness_of};
-use super::user_runner::{Surroundings, runner_variable};
+use super::user_runner::{Runners, Targets, runner_key};
 use crate::programs::{Listing, Test, Whole, program_name, variable, whole_group};
 
 /// Options of rustdoc: the program that starts the tests, and an argument for that program.
@@ -29,7 +30,8 @@ const FOR_CARGO: [&str; 2] = ["--error-format", "--json"];
 /// Name of the link to this program. It contains no space.
 const RUNNER: &str = "runner";
 /// Variables that muster sets to record the starts, besides those for runners.
-const OURS: [&str; 3] = [REAL_RUSTDOC_VARIABLE, "RUSTDOC", "CARGO_TERM_COLOR"];
+const OURS: [&str; 2] = [REAL_RUSTDOC_VARIABLE, "RUSTDOC"];
+const COLOUR_VARIABLE: &str = "CARGO_TERM_COLOR";
 
 /// Request for a list of tests.
 #[derive(Debug)]
@@ -69,8 +71,8 @@ pub enum CargoError {
         /// The reason.
         why: String,
     },
-    /// A runner is set for targets that match a condition, and rustc does not report whether it matches.
-    #[error("a runner is set for target.'cfg(...)', but {rustc} --print cfg cannot tell whether it applies: {why}")]
+    /// A runner is set, and rustc does not describe the target.
+    #[error("cargo's configuration has a runner, but {rustc} cannot tell whether it applies: {why}")]
     Conditions {
         /// The `rustc` command that was asked.
         rustc: String,
@@ -113,11 +115,9 @@ pub enum CargoError {
 pub fn collect(request: &Request<'_>, tell: &mut dyn FnMut(&[u8])) -> Result<Listing, CargoError> {
     let cargo_args = texts(&request.arguments.cargo)?;
     let variable = |name: &str| std::env::var(name).ok();
-    let cargo_home = variable("CARGO_HOME").map(PathBuf::from);
-    let cargo_home = cargo_home.or_else(|| Some(Path::new(&variable("HOME")?).join(".cargo")));
-    let surroundings = Surroundings { cwd: request.cwd, cargo_home, variable: &variable };
-    let triples = surroundings.triples(&cargo_args);
-    let user_runner = surroundings.runner(&cargo_args)?;
+    let config = Config::read(request.cwd, &cargo_args, &variable);
+    let targets = Targets::new(&config, request.arguments.toolchain.as_deref(), &cargo_args);
+    let (triples, runners, real_rustdoc) = (targets.triples(), targets.runners()?, config.tool(RUSTDOC));
     let notes = request.dir.join("starts");
     let io_error = |source| CargoError::Io { path: request.dir.to_owned(), source };
     File::create(&notes).map_err(io_error)?;
@@ -126,24 +126,22 @@ pub fn collect(request: &Request<'_>, tell: &mut dyn FnMut(&[u8])) -> Result<Lis
         std::os::unix::fs::symlink(request.capture.0, name).map_err(io_error)?;
     }
     let runner = runner_words(&runner, request.capture.1)?;
-    let runner_variables: Vec<String> = triples.iter().map(|triple| runner_variable(triple)).collect();
-    let mut command = cargo(request);
+    let runner_variables: Vec<String> = triples.iter().map(|triple| variable_for(&runner_key(triple))).collect();
+    let mut command = cargo(request, triples.iter().filter_map(|triple| runner_option(&config, triple, &runner)));
     crate::capture::record_in(&mut command, &notes);
-    command.env("RUSTDOC", &rustdoc);
+    command.env("RUSTDOC", &rustdoc).env(REAL_RUSTDOC_VARIABLE, &real_rustdoc);
     command.envs(runner_variables.iter().map(|variable| (variable, &runner)));
-    if let Some(real) = std::env::var_os("RUSTDOC") {
-        command.env(REAL_RUSTDOC_VARIABLE, real);
-    }
     let Built { artifacts, mut built, libraries } = run(command, tell)?;
     let starts = capture::noted(&notes).map_err(io_error)?;
     if starts.iter().any(|start| start.program.is_none()) {
         built.extend(libraries);
     }
     all_captured(&starts, &artifacts)?;
-    let ours: Vec<&str> = OURS.into_iter().chain(runner_variables.iter().map(String::as_str)).collect();
-    let (user_runner, ours) = (user_runner.as_slice(), ours.as_slice());
+    let ours = OURS.into_iter().chain(request.colour.then_some(COLOUR_VARIABLE));
+    let ours: Vec<&str> = ours.chain(runner_variables.iter().map(String::as_str)).collect();
+    let (runners, rustdoc, ours) = (&runners, real_rustdoc.as_str(), ours.as_slice());
     let (isolate, split) = (request.isolate, request.split);
-    let assembly = Assembly { artifacts: &artifacts, user_runner, ours, isolate, split, dir: request.dir };
+    let assembly = Assembly { artifacts: &artifacts, runners, rustdoc, ours, isolate, split, dir: request.dir };
     Ok(Listing { built, ..assembly.listing(&starts)? })
 }
 
@@ -163,16 +161,25 @@ fn runner_words(program: &Path, word: &str) -> Result<String, CargoError> {
     Ok(format!("{path} {word}"))
 }
 
-fn cargo(request: &Request<'_>) -> Command {
+/// Returns the option that makes muster the runner if the user's `--config` would override the variable.
+fn runner_option(config: &Config<'_>, triple: &str, runner: &str) -> Option<String> {
+    // Cargo replaces a value only by one of the same type.
+    let is_array = config.in_options(&runner_key(triple))?.value.is_array();
+    let value: toml::Value = if is_array { runner.split(' ').collect::<Vec<_>>().into() } else { runner.into() };
+    Some(format!("--config=target.{}.runner={value}", toml::Value::from(triple)))
+}
+
+fn cargo(request: &Request<'_>, overrides: impl Iterator<Item = String>) -> Command {
     let mut command = Command::new("cargo");
+    command.args(request.arguments.toolchain.iter().map(|name| format!("+{name}")));
     let short = if request.arguments.short_messages { ",json-diagnostic-short" } else { "" };
     command.args(["test", "--no-fail-fast", "--message-format", &format!("json-render-diagnostics{short}")]);
     if let Some(manifest) = request.manifest {
         command.arg("--manifest-path").arg(manifest);
     }
-    command.args(&request.arguments.cargo).arg("--").args(&request.arguments.harness);
+    command.args(&request.arguments.cargo).args(overrides).arg("--").args(&request.arguments.harness);
     if request.colour {
-        command.env("CARGO_TERM_COLOR", "always");
+        command.env(COLOUR_VARIABLE, "always");
     }
     command.current_dir(request.cwd).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
@@ -251,7 +258,9 @@ fn all_captured(starts: &[Start], artifacts: &Artifacts) -> Result<(), CargoErro
 /// Context for reading a list of starts.
 struct Assembly<'a> {
     artifacts: &'a Artifacts,
-    user_runner: &'a [String],
+    runners: &'a Runners,
+    /// The real one.
+    rustdoc: &'a str,
     /// Variables that muster sets to record the starts.
     ours: &'a [&'a str],
     isolate: bool,
@@ -270,7 +279,7 @@ impl Assembly<'_> {
             names.insert(place, artifact.program_name());
             let harness = harness_of(artifact, Path::new(program));
             if harness != Harness::Unknown {
-                asked.push((place, ListCommand { start, argv: self.argv(program), args: kept(&start.args), harness }));
+                asked.push((place, ListCommand { start, argv: self.argv(start), args: kept(&start.args), harness }));
             }
         }
         let (places, asked): (Vec<usize>, Vec<ListCommand<'_>>) = asked.into_iter().unzip();
@@ -284,9 +293,8 @@ impl Assembly<'_> {
             match (tests.remove(&place), names.remove(&place)) {
                 (Some((asked, tests)), Some(name)) => self.program(&mut listing, name, asked, tests),
                 (_, Some(name)) => {
-                    let argv = start.program.iter().flat_map(|program| self.argv(program));
-                    let argv: Vec<String> = argv.chain(start.args.iter().cloned()).collect();
-                    listing.wholes.push(Whole { name, command: self.command(argv.iter(), start) });
+                    let command = self.command(self.argv(start).iter().chain(&start.args), start);
+                    listing.wholes.push(Whole { name, command });
                     before.push(listing.programs.len());
                 }
                 (_, None) => {
@@ -299,8 +307,8 @@ impl Assembly<'_> {
         Ok(listing)
     }
 
-    fn argv(&self, program: &String) -> Vec<String> {
-        self.user_runner.iter().chain([program]).cloned().collect()
+    fn argv(&self, start: &Start) -> Vec<String> {
+        self.runners.of(start).iter().chain(&start.program).cloned().collect()
     }
 
     /// Adds a program and its tests. The tests form one group if they share a process.
@@ -339,8 +347,7 @@ impl Assembly<'_> {
     /// Returns the documentation tests of a package, which rustdoc builds and runs by itself. Options that make rustdoc
     /// run them through muster are replaced by the user's own runner, if there is one. Its messages are for people.
     fn doc_tests(&self, start: &Start) -> Whole {
-        let rustdoc = std::env::var("RUSTDOC").unwrap_or_else(|_| RUSTDOC.to_owned());
-        let mut argv = vec![rustdoc];
+        let (mut argv, runner) = (vec![self.rustdoc.to_owned()], self.runners.of(start));
         let mut words = start.args.iter();
         while let Some(word) = words.next() {
             let (option, is_whole) = word.split_once('=').map_or((word.as_str(), false), |(option, _)| (option, true));
@@ -353,7 +360,7 @@ impl Assembly<'_> {
             }
             if option == RUNTOOL {
                 let options = std::iter::once(RUNTOOL).chain(std::iter::repeat(RUNTOOL_ARG));
-                argv.extend(options.zip(self.user_runner).flat_map(|(option, word)| [option.to_owned(), word.clone()]));
+                argv.extend(options.zip(runner).flat_map(|(option, word)| [option.to_owned(), word.clone()]));
             }
         }
         let package = start.env.iter().find(|(key, _)| key == "CARGO_PKG_NAME").map_or("", |(_, name)| name.as_str());
@@ -383,21 +390,21 @@ mod tests {
             cwd: "/w".into(),
             env: vec![("CARGO_PKG_NAME".into(), "p".into()), ("CARGO_PKG_X".into(), "new".into())],
         };
-        let Whole { name, command } = assembly(&Artifacts::new(), &[]).doc_tests(&start);
+        let Whole { name, command } = assembly(&Artifacts::new(), &Runners::default()).doc_tests(&start);
         assert_eq!(name, "p doc-tests");
         assert_eq!(command.argv[1..], ["--test", "src/lib.rs", "--edition=2021"]);
         assert!(command.env.iter().any(|variable| variable.key == "CARGO_PKG_X"));
 
-        let user_runner = ["qemu", "-L", "/"].map(str::to_owned);
-        let Whole { command, .. } = assembly(&Artifacts::new(), &user_runner).doc_tests(&start);
+        let runners = Runners { host: ["qemu", "-L", "/"].map(str::to_owned).into(), ..Runners::default() };
+        let Whole { command, .. } = assembly(&Artifacts::new(), &runners).doc_tests(&start);
         let runner = ["--test-runtool", "qemu", "--test-runtool-arg", "-L", "--test-runtool-arg", "/"];
         let wanted: Vec<&str> = ["--test", "src/lib.rs"].into_iter().chain(runner).chain(["--edition=2021"]).collect();
         assert_eq!(command.argv[1..], wanted, "as cargo would have it");
     }
 
-    fn assembly<'a>(artifacts: &'a Artifacts, user_runner: &'a [String]) -> Assembly<'a> {
+    fn assembly<'a>(artifacts: &'a Artifacts, runners: &'a Runners) -> Assembly<'a> {
         let (isolate, split, dir) = (false, false, Path::new("/nowhere"));
-        Assembly { artifacts, user_runner, ours: &OURS, isolate, split, dir }
+        Assembly { artifacts, runners, rustdoc: RUSTDOC, ours: &OURS, isolate, split, dir }
     }
 
     fn artifacts(programs: &[&str]) -> Artifacts {
@@ -425,7 +432,8 @@ mod tests {
 
     #[test]
     fn unknown_program_is_an_error() {
-        let error = assembly(&artifacts(&["a"]), &[]).listing(&[start(Some("b"))]).expect_err("b is not known");
+        let error =
+            assembly(&artifacts(&["a"]), &Runners::default()).listing(&[start(Some("b"))]).expect_err("b is not known");
         assert!(matches!(&error, CargoError::NotBuilt(program) if program == "/t/b"), "{error}");
     }
 }

@@ -9,6 +9,7 @@ pub mod arguments;
 pub mod artifacts;
 pub mod capture;
 pub mod collect;
+mod config;
 pub mod detect;
 pub mod harness_words;
 mod listing;

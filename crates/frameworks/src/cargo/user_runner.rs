@@ -2,160 +2,167 @@
 //! all targets that match a `cfg(...)`. muster replaces this runner while it records how programs are started, and
 //! later starts the programs with it.
 
-use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::str::FromStr;
 
 use cargo_platform::{Cfg, CfgExpr};
-use muster_input::text;
-use toml::{Table, Value};
 
 use super::CargoError;
-use crate::limits::{CONFIG_FILE_BYTES_MAX, LIST_ANSWER_MAX, LIST_BYTES_MAX};
+use super::capture::Start;
+use super::config::{Config, Setting, values_of};
+use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
 use crate::process;
 
-/// Names of a configuration file in a `.cargo` directory.
-const CONFIG_NAMES: [&str; 2] = ["config.toml", "config"];
+/// Cargo's word for the triple of this machine.
+const HOST: &str = "host-tuple";
 
-/// Sources of cargo's configuration.
-pub(super) struct Surroundings<'a> {
-    pub(super) cwd: &'a Path,
-    /// Value of `CARGO_HOME`, or its default.
-    pub(super) cargo_home: Option<PathBuf>,
-    /// Reads an environment variable of this process.
-    pub(super) variable: &'a dyn Fn(&str) -> Option<String>,
+/// The words before the path of a program, by its target.
+#[derive(Debug, Default)]
+pub(super) struct Runners {
+    pub(super) host: Vec<String>,
+    pub(super) others: BTreeMap<String, Vec<String>>,
 }
 
-/// Configuration file of cargo.
-struct Config {
-    path: PathBuf,
-    table: Table,
-}
-
-impl Surroundings<'_> {
-    /// Returns the configuration files, the one with the highest priority first.
-    fn configs(&self) -> Vec<Config> {
-        let above = self.cwd.ancestors().map(|dir| dir.join(".cargo"));
-        let dirs = above.chain(self.cargo_home.clone());
-        let files = dirs.filter_map(|dir| CONFIG_NAMES.iter().map(|name| dir.join(name)).find(|path| path.is_file()));
-        let config = |path: PathBuf| {
-            // Cargo itself reports files that it cannot read.
-            let table = text::read(&path, CONFIG_FILE_BYTES_MAX).ok()??.parse().ok()?;
-            Some(Config { path, table })
+impl Runners {
+    pub(super) fn of(&self, start: &Start) -> &[String] {
+        // Cargo builds for a requested target in a directory of that name, but procedural macros for the host.
+        let names = match &start.program {
+            Some(program) => program.rsplit('/').collect(),
+            None => values_of("--target", &start.args),
         };
-        files.filter_map(config).collect()
+        names.into_iter().find_map(|name| self.others.get(triple_of(name))).unwrap_or(&self.host)
+    }
+}
+
+/// The targets of one command of cargo.
+pub(super) struct Targets<'a> {
+    config: &'a Config<'a>,
+    /// As in `cargo +nightly`.
+    toolchain: Option<&'a str>,
+    requested: Vec<String>,
+}
+
+impl<'a> Targets<'a> {
+    pub(super) fn new(config: &'a Config<'a>, toolchain: Option<&'a str>, args: &[String]) -> Self {
+        let mut requested: Vec<String> = values_of("--target", args).into_iter().map(str::to_owned).collect();
+        if requested.is_empty() {
+            requested = merged(config.all(&["build", "target"]));
+        }
+        requested.retain(|target| target != HOST);
+        Self { config, toolchain, requested }
     }
 
-    /// Returns the triples for which cargo may build: those of this machine, and those that the user requests.
-    pub(super) fn triples(&self, args: &[String]) -> Vec<String> {
+    /// Returns the triples for which cargo may build: those that this machine may have, and the requested ones.
+    pub(super) fn triples(&self) -> BTreeSet<String> {
         let arch = std::env::consts::ARCH;
         let own = ["gnu", "musl", "gnueabihf", "musleabihf"].iter().map(|abi| format!("{arch}-unknown-linux-{abi}"));
-        let mut triples: Vec<String> = own.chain(self.asked_for(args)).collect();
-        triples.sort();
-        triples.dedup();
-        triples
+        own.chain(self.requested.iter().map(|target| triple_of(target).to_owned())).collect()
     }
 
-    /// Returns the triples that the user requests, the one with the highest priority first.
-    fn asked_for(&self, args: &[String]) -> Vec<String> {
-        let (mut triples, mut words) = (Vec::new(), args.iter());
-        while let Some(word) = words.next() {
-            match word.strip_prefix("--target") {
-                Some("") => triples.extend(words.next().cloned()),
-                Some(value) => triples.extend(value.strip_prefix('=').map(str::to_owned)),
-                None => {}
-            }
-        }
-        triples.extend((self.variable)("CARGO_BUILD_TARGET"));
-        for config in self.configs() {
-            match config.table.get("build").and_then(|build| build.get("target")) {
-                Some(Value::String(triple)) => triples.push(triple.clone()),
-                Some(Value::Array(all)) => triples.extend(all.iter().filter_map(Value::as_str).map(str::to_owned)),
-                _ => {}
-            }
-        }
-        triples
-    }
-
-    /// Returns the words before a program's path, or none if there is no runner. A runner for a target's name has
-    /// priority over one for a condition.
-    ///
     /// # Errors
-    /// Fails if rustc does not report which conditions match.
-    pub(super) fn runner(&self, args: &[String]) -> Result<Vec<String>, CargoError> {
-        let triples = self.triples(args);
-        let in_variable = |triple: &String| (self.variable)(&runner_variable(triple));
-        if let Some(runner) = triples.iter().find_map(in_variable) {
-            return Ok(words(&Value::String(runner), Some(self.cwd)));
+    /// Fails if rustc does not describe a target.
+    pub(super) fn runners(&self) -> Result<Runners, CargoError> {
+        let is_named = self.triples().iter().any(|triple| self.config.get(&runner_key(triple)).is_some());
+        if !is_named && self.conditional("runner").is_empty() {
+            return Ok(Runners::default());
         }
-        let (configs, mut conditions) = (self.configs(), Vec::new());
-        for Config { path, table } in &configs {
-            for (target, settings) in table.get("target").and_then(Value::as_table).into_iter().flatten() {
-                let Some(runner) = settings.get("runner") else { continue };
-                let runner = words(runner, path.parent().and_then(Path::parent));
-                if triples.contains(target) {
-                    return Ok(runner);
-                }
-                // Cargo itself reports conditions that it cannot read.
-                let condition = target.strip_prefix("cfg(").and_then(|rest| rest.strip_suffix(')'));
-                conditions.extend(condition.and_then(|text| Some((CfgExpr::from_str(text).ok()?, runner))));
+        let version = self.ask_rustc(&["-vV".to_owned()])?;
+        let host = version.lines().find_map(|line| line.strip_prefix("host: "));
+        let host = self.runner(host.ok_or_else(|| self.failed("it names no host".to_owned()))?)?;
+        let others = self.requested.iter().map(|target| Ok((triple_of(target).to_owned(), self.runner(target)?)));
+        Ok(Runners { host, others: others.collect::<Result<_, CargoError>>()? })
+    }
+
+    /// A runner for the target's name has priority over one for a condition.
+    fn runner(&self, target: &str) -> Result<Vec<String>, CargoError> {
+        let conditional = self.conditional("runner");
+        let mut runner = self.config.get(&runner_key(triple_of(target)));
+        if runner.is_none() && !conditional.is_empty() {
+            let holds = self.cfg_values(target)?;
+            runner = conditional.into_iter().find(|(condition, _)| condition.matches(&holds)).map(|(_, runner)| runner);
+        }
+        Ok(runner.as_ref().map(Setting::command).unwrap_or_default())
+    }
+
+    /// Returns the values of `target.'cfg(...)'.KEY`. Cargo itself reports conditions that it cannot read.
+    fn conditional(&self, key: &str) -> Vec<(CfgExpr, Setting<'_>)> {
+        let read = |table: &str| {
+            let condition = CfgExpr::from_str(table.strip_prefix("cfg(")?.strip_suffix(')')?).ok()?;
+            Some((condition, self.config.get(&["target", table, key])?))
+        };
+        self.config.target_tables().into_iter().filter_map(read).collect()
+    }
+
+    /// Returns the `cfg` values of a target. Flags may depend on them and change them, so cargo asks twice.
+    fn cfg_values(&self, target: &str) -> Result<Vec<Cfg>, CargoError> {
+        let ask = |flags: &[String]| -> Result<Vec<Cfg>, CargoError> {
+            let text = self.ask_rustc(&[&["--print", "cfg", "--target", target].map(str::to_owned), flags].concat())?;
+            Ok(text.lines().filter_map(|line| Cfg::from_str(line).ok()).collect())
+        };
+        let first = self.rustflags(target, None);
+        let holds = ask(&first)?;
+        let second = self.rustflags(target, Some(&holds));
+        if second == first { Ok(holds) } else { ask(&second) }
+    }
+
+    fn rustflags(&self, target: &str, holds: Option<&[Cfg]>) -> Vec<String> {
+        if let Some(encoded) = (self.config.variable)("CARGO_ENCODED_RUSTFLAGS") {
+            return encoded.split_terminator('\x1f').map(str::to_owned).collect();
+        }
+        if let Some(flags) = self.config.in_variable("RUSTFLAGS") {
+            return flags.words();
+        }
+        let mut flags = merged(self.config.all(&["target", triple_of(target), "rustflags"]));
+        for (condition, more) in self.conditional("rustflags") {
+            if holds.is_some_and(|holds| condition.matches(holds)) {
+                flags.extend(more.words());
             }
         }
-        if conditions.is_empty() {
-            return Ok(Vec::new());
-        }
-        let holds = self.holds(self.asked_for(args).first())?;
-        let runner = conditions.into_iter().find(|(condition, _)| condition.matches(&holds));
-        Ok(runner.map(|(_, runner)| runner).unwrap_or_default())
+        if flags.is_empty() { merged(self.config.all(&["build", "rustflags"])) } else { flags }
     }
 
-    /// Returns the `cfg` values of a target, as rustc reports them. Without a target, they are those of this machine.
-    fn holds(&self, triple: Option<&String>) -> Result<Vec<Cfg>, CargoError> {
-        let rustc = (self.variable)("RUSTC").unwrap_or_else(|| "rustc".to_owned());
-        let mut command = Command::new(&rustc);
-        command.args(["--print", "cfg"]).current_dir(self.cwd);
-        command.args(triple.into_iter().flat_map(|triple| [OsStr::new("--target"), OsStr::new(triple)]));
-        command.args((self.variable)("RUSTFLAGS").unwrap_or_default().split_whitespace());
-        let fail = |why: String| CargoError::Conditions { rustc: rustc.clone(), why };
-        let answer =
-            process::ask(&mut command, LIST_ANSWER_MAX, LIST_BYTES_MAX).map_err(|error| fail(error.to_string()))?;
+    fn ask_rustc(&self, args: &[String]) -> Result<String, CargoError> {
+        let mut command = Command::new(self.config.tool("rustc"));
+        command.args(args).current_dir(self.config.cwd).envs(self.toolchain.map(|name| ("RUSTUP_TOOLCHAIN", name)));
+        let answer = process::ask(&mut command, LIST_ANSWER_MAX, LIST_BYTES_MAX);
+        let answer = answer.map_err(|error| self.failed(error.to_string()))?;
         if !answer.status.success() {
-            return Err(fail(String::from_utf8_lossy(&answer.stderr).trim().to_owned()));
+            return Err(self.failed(String::from_utf8_lossy(&answer.stderr).trim().to_owned()));
         }
-        let text = String::from_utf8_lossy(&answer.stdout);
-        Ok(text.lines().filter_map(|line| Cfg::from_str(line).ok()).collect())
+        Ok(String::from_utf8_lossy(&answer.stdout).into_owned())
+    }
+
+    fn failed(&self, why: String) -> CargoError {
+        CargoError::Conditions { rustc: self.config.tool("rustc"), why }
     }
 }
 
-/// Returns the name of the variable that sets a target's runner.
-pub(super) fn runner_variable(triple: &str) -> String {
-    format!("CARGO_TARGET_{}_RUNNER", triple.to_uppercase().replace(['-', '.'], "_"))
+pub(super) fn runner_key(triple: &str) -> [&str; 3] {
+    ["target", triple, "runner"]
 }
 
-/// Splits a runner into words. A program with a slash in its name is relative to `base`: the directory that contains
-/// `.cargo`, or the working directory for a variable.
-fn words(runner: &Value, base: Option<&Path>) -> Vec<String> {
-    let mut words: Vec<String> = match runner {
-        Value::String(line) => line.split_whitespace().map(str::to_owned).collect(),
-        Value::Array(all) => all.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
-        _ => Vec::new(),
-    };
-    if let (Some(program), Some(base)) = (words.first_mut(), base)
-        && program.contains('/')
-    {
-        *program = base.join(&*program).to_string_lossy().into_owned();
+/// A target may be a file such as `specs/kernel.json`.
+fn triple_of(target: &str) -> &str {
+    target.strip_suffix(".json").and_then(|path| path.rsplit('/').next()).unwrap_or(target)
+}
+
+/// Cargo joins the arrays of all sources, but takes only one string.
+fn merged(mut settings: Vec<Setting<'_>>) -> Vec<String> {
+    if settings.iter().all(|setting| setting.value.is_str()) {
+        settings.truncate(1);
     }
-    words
+    settings.iter().rev().flat_map(Setting::words).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::path::Path;
 
     use super::*;
 
-    fn with(config: &str, variables: &[(&str, &str)], test: impl Fn(&Surroundings<'_>, &Path)) {
+    fn with(config: &str, variables: &[(&str, &str)], args: &str, test: impl Fn(&Targets<'_>, &Path)) {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let cwd = dir.path().join("a/b");
         fs::create_dir_all(cwd.join("../.cargo")).expect("writable");
@@ -163,54 +170,53 @@ mod tests {
         fs::write(dir.path().join("a/.cargo/config.toml"), config).expect("writable");
         let variable =
             |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
-        test(&Surroundings { cwd: &cwd, cargo_home: None, variable: &variable }, &dir.path().join("a"));
+        let args: Vec<String> = args.split_whitespace().map(str::to_owned).collect();
+        test(&Targets::new(&Config::read(&cwd, &args, &variable), None, &args), &dir.path().join("a"));
+    }
+
+    fn runner(targets: &Targets<'_>, dir: &str) -> Vec<String> {
+        let start = Start { program: Some(format!("/w/{dir}/debug/deps/p-1")), ..Start::default() };
+        targets.runners().expect("rustc answers").of(&start).to_vec()
     }
 
     #[test]
-    fn config_and_environment_set_runner() {
-        let args = ["--target", "x86_64-unknown-linux-gnu"].map(str::to_owned);
-        let config = "[target.x86_64-unknown-linux-gnu]\nrunner = \"./run -x\"\n[target.other]\nrunner = \"y\"\n";
-        with(config, &[], |surroundings, base| {
+    fn each_target_has_its_own_runner() {
+        let config = "[target.one]\nrunner = \"./run -x\"\n[target.other]\nrunner = \"y\"\n";
+        with(config, &[], "--target one --target=specs/other.json", |targets, base| {
             let program = base.join("./run").to_string_lossy().into_owned();
-            assert_eq!(surroundings.runner(&args).expect("a runner"), [program, "-x".into()]);
+            assert_eq!(runner(targets, "target/one"), [program, "-x".into()]);
+            assert_eq!(runner(targets, "target/other"), ["y"]);
+            assert!(runner(targets, "target").is_empty());
         });
-        let variable = ("CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER", "qemu -L /");
-        with(config, &[variable], |surroundings, _| {
-            assert_eq!(surroundings.runner(&args).expect("a runner"), ["qemu", "-L", "/"]);
-        });
-        let variable = (variable.0, "../run");
-        with(config, &[variable], |surroundings, base| {
+        with(config, &[("CARGO_TARGET_ONE_RUNNER", "../run -L /")], "--target one", |targets, base| {
             let program = base.join("b/../run").to_string_lossy().into_owned();
-            assert_eq!(surroundings.runner(&args).expect("a runner"), [program], "programs start elsewhere");
+            assert_eq!(runner(targets, "target/one"), [&program, "-L", "/"], "programs start elsewhere");
         });
     }
 
     #[test]
     fn runner_for_a_matching_cfg_is_used() {
-        let path = std::env::var("PATH").unwrap_or_default();
         let config = "[target.'cfg(windows)']\nrunner = \"no\"\n[target.'cfg(all(unix, target_os = \"linux\"))']\nrunner = \"yes\"\n";
-        with(config, &[("PATH", &path)], |surroundings, _| {
-            assert_eq!(surroundings.runner(&[]).expect("rustc answers"), ["yes"]);
-        });
+        with(config, &[], "", |targets, _| assert_eq!(runner(targets, "target"), ["yes"]));
         let named = format!("{config}[target.{}-unknown-linux-gnu]\nrunner = \"named\"\n", std::env::consts::ARCH);
-        with(&named, &[], |surroundings, _| {
-            assert_eq!(surroundings.runner(&[]).expect("a runner"), ["named"]);
-        });
-        with(config, &[("RUSTC", "/nowhere/rustc")], |surroundings, _| {
-            let error = surroundings.runner(&[]).expect_err("nobody answers").to_string();
+        with(&named, &[], "", |targets, _| assert_eq!(runner(targets, "target"), ["named"]));
+        with(config, &[("RUSTC", "/nowhere/rustc")], "", |targets, _| {
+            let error = targets.runners().expect_err("nobody answers").to_string();
             assert!(error.contains("/nowhere/rustc"), "{error}");
         });
     }
 
     #[test]
     fn triples_include_host_and_targets() {
-        with("[build]\ntarget = \"c\"\n", &[("CARGO_BUILD_TARGET", "d")], |surroundings, _| {
-            let args: Vec<String> = ["--target", "a", "--target=b"].map(str::to_owned).into();
-            let triples = surroundings.triples(&args);
-            for triple in ["a", "b", "c", "d"] {
-                assert!(triples.iter().any(|known| known == triple), "{triple} is not in {triples:?}");
-            }
-            assert!(triples.contains(&format!("{}-unknown-linux-gnu", std::env::consts::ARCH)));
-        });
+        let variable = [("CARGO_BUILD_TARGET", "d")];
+        for (variables, args, requested) in
+            [(&[][..], "", "c"), (&variable, "", "d"), (&variable, "--target a --target=b", "ab")]
+        {
+            with("[build]\ntarget = \"c\"\n", variables, args, |targets, _| {
+                let triples = targets.triples();
+                assert!(triples.contains(&format!("{}-unknown-linux-gnu", std::env::consts::ARCH)));
+                assert_eq!(triples.into_iter().filter(|triple| triple.len() == 1).collect::<String>(), requested);
+            });
+        }
     }
 }

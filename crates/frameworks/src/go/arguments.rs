@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::exec;
 use super::pattern::{alternatives, split};
+use super::settings::{self, flag_of};
 use crate::refused::{Refused, refuse};
 
 /// Arguments that the user gave for `go test`.
@@ -24,6 +25,8 @@ pub struct Arguments {
     pub profile: Option<String>,
     /// Words before the path of each program, as from `-exec`. That flag is not among [`Self::flags`].
     pub(super) wrapper: Vec<String>,
+    /// Value of `-C`, which is not among [`Self::flags`].
+    pub(super) dir: Option<String>,
     /// Value of `-outputdir`.
     pub output_dir: Option<String>,
     /// True if the output of all tests is shown, also of those that pass: `-v`.
@@ -87,10 +90,11 @@ const WITH_ANY_VALUE: [&str; 6] = ["asmflags", "gccgoflags", "gcflags", "ldflags
 /// Flag that removes the time limit for all tests of a package together.
 pub const NO_TIMEOUT: &str = "-timeout=0";
 
-/// Returns true if these words limit the time for all tests of a package.
+/// Returns true if these words or `GOFLAGS` limit the time for all tests of a package.
 pub fn has_timeout(words: &[OsString]) -> bool {
     let flags = words.iter().map_while(|word| word.to_str().filter(|word| flag_of(word) != Some("args")));
     flags.filter_map(flag_of).any(|flag| flag.split('=').next() == Some("timeout"))
+        || settings::flag_value("timeout").is_some()
 }
 
 /// Returns the flag with which tests write their golden files anew, such as `-update`. Each project names its own.
@@ -142,7 +146,7 @@ impl Arguments {
     /// # Errors
     /// Returns a message for an argument that muster cannot pass on.
     pub fn read(words: &[OsString]) -> Result<Self, String> {
-        let (mut read, mut exec) = (Self::default(), None);
+        let (mut read, mut exec) = (Self::of_settings()?, None);
         let text = |word: &OsString| {
             word.clone().into_string().map_err(|word| format!("{} is not UTF-8, which Go requires", word.display()))
         };
@@ -170,6 +174,7 @@ impl Arguments {
             }
             match name.as_str() {
                 "exec" => exec = Some(value.clone().ok_or("-exec needs a command, such as sudo")?),
+                "C" => read.dir = Some(value.clone().ok_or("-C needs a directory")?),
                 "coverprofile" | "json" => {}
                 _ => read.flags.append(&mut given),
             }
@@ -187,6 +192,19 @@ impl Arguments {
             read.at_once = Some(1);
         }
         read.wrapper = exec::wrapper(exec.as_deref())?;
+        Ok(read)
+    }
+
+    /// Returns the defaults that `GOFLAGS` gives.
+    fn of_settings() -> Result<Self, String> {
+        let mut read = Self::default();
+        for flag in settings::flags().iter().filter_map(|word| flag_of(word)) {
+            let (name, value) = flag.split_once('=').map_or((flag, None), |(name, value)| (name, Some(value)));
+            // A setting must not change the format of muster's own output.
+            if name != "json" {
+                read.note(name, value.map(str::to_owned)).map_err(|why| format!("GOFLAGS: {why}"))?;
+            }
+        }
         Ok(read)
     }
 
@@ -212,9 +230,15 @@ impl Arguments {
         Ok(())
     }
 
+    /// Returns the directory in which Go works, if `go test` is started in `cwd`.
+    pub fn dir_in(&self, cwd: &Path) -> PathBuf {
+        let Some(dir) = self.dir.as_ref().map(|dir| cwd.join(dir)) else { return cwd.to_owned() };
+        dir.canonicalize().unwrap_or(dir)
+    }
+
     /// Returns the file that `-coverprofile` names, if `go test` is started in `cwd`.
     pub fn profile_in(&self, cwd: &Path) -> Option<PathBuf> {
-        Some(cwd.join(self.output_dir.as_deref().unwrap_or_default()).join(self.profile.as_ref()?))
+        Some(self.dir_in(cwd).join(self.output_dir.as_deref().unwrap_or_default()).join(self.profile.as_ref()?))
     }
 
     /// Refuses flags that cannot be obeyed if the tests run on other machines.
@@ -258,7 +282,7 @@ impl Arguments {
 }
 
 fn is_on(value: Option<&str>) -> bool {
-    !matches!(value, Some("false" | "f" | "0"))
+    !matches!(value, Some("false" | "False" | "FALSE" | "f" | "F" | "0"))
 }
 
 fn any_of(patterns: &[&str]) -> String {
@@ -266,13 +290,6 @@ fn any_of(patterns: &[&str]) -> String {
         [one] => (*one).to_owned(),
         all => all.iter().map(|one| format!("(?:{one})")).collect::<Vec<_>>().join("|"),
     }
-}
-
-/// Returns a flag without its dashes, in the form of `go test`: without the prefix `test.` that test programs use.
-fn flag_of(word: &str) -> Option<&str> {
-    let flag = word.strip_prefix('-')?;
-    let flag = flag.strip_prefix('-').unwrap_or(flag);
-    Some(flag.strip_prefix("test.").unwrap_or(flag)).filter(|flag| !flag.is_empty())
 }
 
 #[cfg(test)]

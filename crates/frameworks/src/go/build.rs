@@ -5,8 +5,8 @@ use std::io::{self, BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use super::arguments::Arguments;
-use super::link;
 use super::profile::Profile;
+use super::{link, settings};
 use crate::go::request::{GoError, Request};
 
 /// Returns the `go test` command, in which muster replaces the program that runs the tests.
@@ -18,15 +18,20 @@ pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Resul
         Some(format!("{quote}{path}{quote}"))
     };
     let muster = quoted().ok_or_else(|| GoError::Quotes(program.to_owned()))?;
-    let Arguments { packages, flags, own, .. } = request.arguments;
+    let Arguments { packages, flags, own, verbose, .. } = request.arguments;
     let mut command = Command::new("go");
     // These flags override values from GOFLAGS.
-    command.args(["test", verbosity_flag(), "-json=false", "-exec", &format!("{muster} {word}")]);
+    command.args([
+        "test",
+        if *verbose { "-v" } else { "-v=false" },
+        "-json=false",
+        "-exec",
+        &format!("{muster} {word}"),
+    ]);
     // The user's own `-toolexec` comes later, and replaces this one.
     command.args(link::flag(&muster).filter(|_| !flags.iter().any(|flag| flag == "-a")));
     // Any count keeps Go from using cached results.
-    let has_count = std::env::var("GOFLAGS").is_ok_and(|flags| flags.contains("-count="));
-    command.args((!has_count).then_some("-count=1"));
+    command.args(settings::flag_value("count").is_none().then_some("-count=1"));
     command.args(profile.map(Profile::flag));
     // Go takes no packages after a flag that it does not know, such as `-update`.
     if packages.is_empty() {
@@ -34,20 +39,8 @@ pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Resul
     } else {
         command.args(packages)
     };
-    command.args(flags).args(own).current_dir(request.cwd).stdin(Stdio::null());
+    command.args(flags).args(own).current_dir(request.arguments.dir_in(request.cwd)).stdin(Stdio::null());
     Ok(command)
-}
-
-/// Returns the form of `-v` that `GOFLAGS` has.
-#[must_use]
-pub fn verbosity_flag() -> &'static str {
-    let flags = std::env::var("GOFLAGS").unwrap_or_default();
-    let mut names = flags.split_whitespace().map(|flag| flag.trim_start_matches('-'));
-    if matches!(names.rfind(|name| *name == "v" || name.starts_with("v=")), Some("v" | "v=true")) {
-        "-v"
-    } else {
-        "-v=false"
-    }
 }
 
 /// Runs Go until it exits.

@@ -14,8 +14,8 @@ use std::process::{Command, ExitCode};
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
-use super::exec::{fields, value_in};
 use super::request::KEEP_VARIABLE;
+use super::settings::{fields, flag_value};
 use crate::capture::finish;
 
 /// Hidden command of muster that runs [`tool_main`].
@@ -44,9 +44,8 @@ pub fn tool_main(words: impl Iterator<Item = OsString>) -> ExitCode {
 }
 
 fn run_tool(mut words: Vec<OsString>) -> Result<(), String> {
-    // Go has set this variable from all its sources, such as `go env -w`.
-    let own = value_in(&env::var("GOFLAGS").unwrap_or_default(), "toolexec");
-    if let Some(own) = own {
+    // Ours on the command line has replaced the user's.
+    if let Some(own) = flag_value("toolexec") {
         words.splice(..0, fields(&own).map(OsString::from));
     } else if let Some((link, dir)) = Link::read(&words).zip(env::var_os(KEEP_VARIABLE)) {
         let scratch = link.program.with_file_name(SCRATCH);

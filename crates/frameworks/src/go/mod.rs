@@ -17,10 +17,10 @@ mod names;
 pub mod pattern;
 mod profile;
 mod request;
+pub mod settings;
 mod starts;
 mod stop;
 
-pub use build::verbosity_flag;
 pub use collect::collect;
 pub use names::import_path;
 pub use request::{GoError, Request};

@@ -11,7 +11,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use muster_frameworks::described;
 use muster_frameworks::go::arguments::{Arguments, is_fail_fast};
-use muster_frameworks::go::{GoError, Request, Stop, collect, detect};
+use muster_frameworks::go::{GoError, Request, Stop, collect, detect, settings};
 use muster_frameworks::programs::{Tasks, limit_groups};
 use muster_proto::v1::{RunnerSpec, TestProgram};
 use tokio::sync::mpsc;
@@ -22,8 +22,6 @@ use crate::exit_code::Failure;
 use crate::host::ProjectDir;
 use crate::limits::{GO_COLLECTIONS_KEPT_MAX, GROWING_NEWS_MAX};
 
-/// Environment variable in which Go also looks for flags.
-const FLAGS_VARIABLE: &str = "GOFLAGS";
 /// Directory for test programs inside the data directory, because a run that outlives this process still needs them.
 const HOME: &str = "go";
 
@@ -41,6 +39,10 @@ pub(super) fn begin(
     if place.cluster.is_some() {
         arguments.refuse_on_cluster().map_err(Failure::usage)?;
     }
+    let works_in = arguments.dir_in(cwd);
+    if !works_in.is_dir() {
+        return Err(Failure::usage(format!("-C: {} is not a directory", works_in.display())));
+    }
     place.create()?;
     let dir = match held.and_then(place_of) {
         Some(dir) => fs::create_dir_all(&dir).map(|()| dir),
@@ -49,8 +51,8 @@ pub(super) fn begin(
     let dir = dir.map_err(|error| place.unusable(&error))?;
     let text = dir.to_str().ok_or_else(|| failed(&format!("{} is not UTF-8, which Go requires", dir.display())))?;
     let program = described::stand_in(text, asked.isolate);
-    let mark = detect::detect(cwd, &place.root, &[]).ok();
-    let base = mark.as_deref().and_then(Path::parent).unwrap_or(cwd).to_owned();
+    let mark = detect::detect(&works_in, &place.root, &[]).ok();
+    let base = mark.as_deref().and_then(Path::parent).unwrap_or(&works_in).to_owned();
     let (sender, news) = mpsc::channel(GROWING_NEWS_MAX);
     let stop = Stop::default();
     let go = Go {
@@ -73,11 +75,7 @@ pub(super) fn begin(
 /// Returns the number of packages to test at once: the value of `-p` in the arguments or in the variable for flags, or
 /// `told` if that is smaller.
 pub(super) fn slots(words: &[OsString], told: Option<u32>) -> Option<u32> {
-    let flags = std::env::var(FLAGS_VARIABLE).unwrap_or_default();
-    let flags: Vec<OsString> =
-        flags.split_whitespace().filter(|flag| flag.starts_with("-p=")).map(Into::into).collect();
-    let at_once = |words: &[OsString]| Arguments::read(words).ok()?.at_once;
-    at_once(words).or_else(|| at_once(&flags)).into_iter().chain(told).min()
+    Arguments::read(words).ok().and_then(|arguments| arguments.at_once).into_iter().chain(told).min()
 }
 
 /// Returns the value of `-p` for a run on a cluster. There, groups must keep this limit, because the workers have their
@@ -91,7 +89,7 @@ pub(super) fn drop_fail_fast(words: &mut Vec<OsString>) -> bool {
     let count = words.len();
     words.retain(|word| !word.to_str().is_some_and(is_fail_fast));
     let was_given = words.len() < count;
-    let in_variable = std::env::var(FLAGS_VARIABLE).unwrap_or_default().split_whitespace().any(is_fail_fast);
+    let in_variable = settings::flags().iter().any(|flag| is_fail_fast(flag));
     if in_variable {
         words.insert(0, "-failfast=false".into());
     }
@@ -100,8 +98,7 @@ pub(super) fn drop_fail_fast(words: &mut Vec<OsString>) -> bool {
 
 /// Returns true if people are to see the output of passing tests. With `-json`, it is in the JSON.
 pub(super) fn is_verbose(words: &[OsString]) -> bool {
-    let words = [&[muster_frameworks::go::verbosity_flag().into()], words].concat();
-    Arguments::read(&words).is_ok_and(|arguments| (arguments.verbose || arguments.bench) && !arguments.json)
+    Arguments::read(words).is_ok_and(|arguments| (arguments.verbose || arguments.bench) && !arguments.json)
 }
 
 /// Returns the path at which a runner finds the descriptions of its programs.

@@ -1,0 +1,46 @@
+//! Go's settings count wherever they are made.
+
+use super::Module;
+use crate::support::{Done, Sandbox};
+
+const TESTS: &str = r#"package p
+import "testing"
+var rounds int
+func TestA(t *testing.T) { rounds += One(); t.Log("round", rounds) }
+func BenchmarkA(b *testing.B) {}
+"#;
+
+fn module(dir: &str) -> Option<Module> {
+    let module = Module { sandbox: Sandbox::new(), ..Module::new("whole")? };
+    let code = "package p\nfunc One() int { return 1 }\n";
+    for (name, text) in [("go.mod", "module m\ngo 1.19\n"), ("p/p.go", code), ("p/p_test.go", TESTS)] {
+        module.sandbox.write(&format!("{dir}/{name}"), text);
+    }
+    Some(module)
+}
+
+/// Runs muster after `go env -w GOFLAGS=...`.
+fn run(module: &Module, written: &str, variable: &str) -> Done {
+    module.sandbox.write("config/go/env", format!("GOFLAGS={written}\n"));
+    let mut command = module.sandbox.muster(["run", "--slots", "2"]);
+    module.environment(command.env("XDG_CONFIG_HOME", module.sandbox.path("config")).env("GOFLAGS", variable));
+    module.sandbox.start_command("run", command).wait().exits(0)
+}
+
+#[test]
+fn flags_of_go_env_count() {
+    let Some(module) = module(".") else { return };
+    run(&module, "--p=1 -v -count=2", "").says("1 slot").says("round 2");
+    run(&module, "--p=1 -count=2", "-v").says("2 slots").says("round 1").does_not_say("round 2");
+    run(&module, "-bench=. -benchtime=1x", "").says("ns/op");
+    run(&module, "", "-coverprofile=c.out");
+    assert!(module.sandbox.read("c.out").ends_with(" 1 1\n"));
+}
+
+#[test]
+fn c_flag_selects_the_module() {
+    let Some(module) = module("service") else { return };
+    module.muster(&["run", "--", "-C", "service", "-coverprofile=c.out", "./..."]).exits(0).says("statements · p\n");
+    assert!(module.sandbox.read("service/c.out").ends_with(" 1 1\n"));
+    module.muster(&["run", "--", "-C", "service/typo"]).exits(2).says("typo is not a directory");
+}
