@@ -170,12 +170,11 @@ fn ask(program: PathBuf, how: String, keep_at: &Path) -> Result<Interpreter, Int
         return Err(InterpreterError::Mute { how, program, why });
     };
     let (python, pytest) = (python.to_owned(), pytest.to_owned());
-    // A wrapper script reports the real interpreter, which is then used directly.
     let real = lines.next().map(PathBuf::from).filter(|real| real.is_absolute() && is_program(real));
     // A wrapper may start another interpreter each time, so its answer is not kept.
     let is_itself = real.as_ref() == Some(&program);
     let version_file = lines.next().map(Path::new).filter(|file| is_itself && file.is_absolute());
-    let program = real.unwrap_or(program);
+    let program = real.filter(|real| only_selects(&program, real)).unwrap_or(program);
     if pytest.is_empty() {
         return Err(InterpreterError::NoPytest { how, program, python });
     }
@@ -187,6 +186,13 @@ fn ask(program: PathBuf, how: String, keep_at: &Path) -> Result<Interpreter, Int
         known::write(keep_at, &interpreter, version_file);
     }
     Ok(interpreter)
+}
+
+/// Returns true if `real` can be started directly. Other wrappers may add options or variables that the tests need.
+fn only_selects(program: &Path, real: &Path) -> bool {
+    // Those of pyenv, asdf and mise are slow, and choose by files that a worker may lack.
+    let is_shim = program.parent().is_some_and(|dir| dir.ends_with("shims"));
+    is_shim || program.canonicalize().ok() == real.canonicalize().ok()
 }
 
 /// Returns the first two numbers. A version without them (a checkout of pytest itself) counts as new.
@@ -303,6 +309,15 @@ mod tests {
             (by_path.found.as_str(), by_path.python.as_str(), by_path.pytest.as_str()),
             ("PATH", "3.12.1", "9.2.0")
         );
+    }
+
+    #[test]
+    fn only_shims_are_bypassed() {
+        let script = format!("printf '%s\\n' {MARK} 3.12.1 9.2.0 /bin/sh");
+        let project = Project::new(&[("a/b/shims/python", &script), ("a/b/tools/python", &script)]);
+        let found = |told| project.find(Some(told), None).expect("it is there").program;
+        assert_eq!(found("shims/python"), Path::new("/bin/sh"));
+        assert!(found("tools/python").ends_with("tools/python"));
     }
 
     #[test]
