@@ -37,10 +37,13 @@ fn list(asked: &ListCommand<'_>, log: &Path) -> Result<Option<Vec<String>>, Carg
     if asked.harness == Harness::Standard {
         // The log contains only the list, without other output of the program. A harness without a log refuses the
         // option.
-        let answer = if answer.status.success() { answer } else { ask(asked, &asked.args, None)? };
+        let takes_log = answer.status.success();
+        let answer = if takes_log { answer } else { ask(asked, &asked.args, None)? };
         let logged = fs::read_to_string(log).unwrap_or_default();
         let tests = if logged.is_empty() { tests_in(&text_of(asked, &answer)?) } else { logged_in(&logged) };
-        return Ok(Some(tests));
+        // As with `#![test_runner]`, or a runner that passes no arguments on.
+        let ignores_options = takes_log && tests.is_empty() && !log.exists();
+        return Ok(Some(tests).filter(|_| !ignores_options));
     }
     let listed = |answer: &Answer| {
         let logged = fs::read_to_string(log).unwrap_or_default();
@@ -121,6 +124,13 @@ mod tests {
     fn missing_log_is_replaced_by_stdout() {
         let script = "case $* in *--logfile*) exit 2;; esac; echo 'a: test'";
         assert_eq!(asked(script, &[], Harness::Standard).expect("it lists").expect("tests"), ["a"]);
+    }
+
+    #[test]
+    fn program_that_ignores_options_is_one_test() {
+        assert_eq!(asked("echo all is well", &[], Harness::Standard).expect("no error"), None);
+        let empty = "for word; do log=$word; done; : >\"$log\"";
+        assert_eq!(asked(empty, &[], Harness::Standard).expect("no error"), Some(Vec::new()));
     }
 
     #[test]
