@@ -44,3 +44,17 @@ fn c_flag_selects_the_module() {
     assert!(module.sandbox.read("service/c.out").ends_with(" 1 1\n"));
     module.muster(&["run", "--", "-C", "service/typo"]).exits(2).says("typo is not a directory");
 }
+
+#[test]
+fn workspace_root_runs_all_its_modules() {
+    let Some(module) = module("one") else { return };
+    module.sandbox.write("go.work", "go 1.19\nuse ./one\nuse ./libs/two\n");
+    for dir in ["libs/two", "unused"] {
+        module.sandbox.write(&format!("{dir}/go.mod"), "module two\ngo 1.19\n");
+        module
+            .sandbox
+            .write(&format!("{dir}/a_test.go"), "package a\nimport \"testing\"\nfunc TestB(t *testing.T) {}\n");
+    }
+    module.muster(&["run"]).exits(0);
+    assert_eq!(module.tasks().into_keys().collect::<Vec<_>>(), ["libs/two TestB", "one/p TestA"]);
+}

@@ -2,12 +2,15 @@
 
 use crate::go::stop::Stop;
 use std::io::{self, BufRead, BufReader};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::arguments::Arguments;
 use super::profile::Profile;
 use super::{link, settings};
 use crate::go::request::{GoError, Request};
+use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
+use crate::process;
 
 /// Returns the `go test` command, in which muster replaces the program that runs the tests.
 pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Result<Command, GoError> {
@@ -19,6 +22,7 @@ pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Resul
     };
     let muster = quoted().ok_or_else(|| GoError::Quotes(program.to_owned()))?;
     let Arguments { packages, flags, own, verbose, .. } = request.arguments;
+    let dir = request.arguments.dir_in(request.cwd);
     let mut command = Command::new("go");
     // These flags override values from GOFLAGS.
     command.args([
@@ -35,12 +39,27 @@ pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Resul
     command.args(profile.map(Profile::flag));
     // Go takes no packages after a flag that it does not know, such as `-update`.
     if packages.is_empty() {
-        command.arg("./...")
+        command.args(all_packages(&dir))
     } else {
         command.args(packages)
     };
-    command.args(flags).args(own).current_dir(request.arguments.dir_in(request.cwd)).stdin(Stdio::null());
+    command.args(flags).args(own).current_dir(dir).stdin(Stdio::null());
     Ok(command)
+}
+
+/// Returns patterns for all packages below `dir`. Go refuses `./...` at the root of a workspace that is no module.
+fn all_packages(dir: &Path) -> Vec<String> {
+    let mut patterns = Vec::new();
+    if dir.join("go.work").is_file() && !dir.ancestors().any(|dir| dir.join("go.mod").is_file()) {
+        let mut list = Command::new("go");
+        list.args(["list", "-m", "-f", "{{.Dir}}"]).current_dir(dir).env("PWD", dir);
+        // If this fails, `go test` fails too, and gives the reason.
+        let answer = process::ask(&mut list, LIST_ANSWER_MAX, LIST_BYTES_MAX).ok();
+        let modules = answer.filter(|answer| answer.status.success()).map(|answer| answer.stdout).unwrap_or_default();
+        let pattern = |module: &str| Some(format!("./{}/...", Path::new(module).strip_prefix(dir).ok()?.display()));
+        patterns.extend(String::from_utf8_lossy(&modules).lines().filter_map(pattern));
+    }
+    if patterns.is_empty() { vec!["./...".to_owned()] } else { patterns }
 }
 
 /// Runs Go until it exits.
