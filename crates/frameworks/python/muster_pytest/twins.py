@@ -31,7 +31,7 @@ class Twins:
             folder = Path(spec.origin).parent if spec is not None and spec.origin else Path()
             if folder.name == package.parent.name and folder.parent.name in SITES:
                 self.installed[folder.name] = folder
-        if str(self.here) not in sys.path:
+        if str(self.here) not in sys.path and not getattr(sys.flags, "safe_path", sys.flags.isolated):
             sys.path.append(str(self.here))
 
     def follow_arguments(self, arguments: list[str]) -> None:

@@ -86,6 +86,18 @@ class Connection:
         status = _fstat(self.descriptor)
         return status.st_dev, status.st_ino
 
+    def sees_peer(self) -> bool:
+        """False if the other end is outside of this process's PID namespace."""
+        if not hasattr(_socket, "SO_PEERCRED"):
+            return True
+        raw = _socket_class(fileno=os.dup(self.descriptor))
+        try:
+            raw.setblocking(True)
+            # The process id comes first.
+            return raw.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED, 12)[:4] != bytes(4)
+        finally:
+            raw.close()
+
     def is_foreign(self) -> bool:
         """Whether this process is a child of the one that has connected."""
         return _getpid() != self.owner

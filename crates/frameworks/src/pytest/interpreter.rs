@@ -27,6 +27,8 @@ const MARK: &str = "muster-interpreter-1";
 const QUESTION: &str = "\
 import sys
 sys.path[:] = [p for p in sys.path if p]
+import os
+if 'MUSTER_ASKS' not in os.environ: sys.exit('a script around Python must pass environment variables on')
 try:
     import _pytest
     version = getattr(_pytest, '__version__', '') or 'unknown'
@@ -207,7 +209,8 @@ fn version(text: &str) -> (u32, u32) {
 /// Returns the program's answer to the question, or the reason why there is none.
 fn answer(program: &Path) -> Result<String, String> {
     let mut command = Command::new(program);
-    command.args(["-c", QUESTION]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.args(["-c", QUESTION]).env("MUSTER_ASKS", "1");
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().map_err(|error| error.to_string())?;
     let (said, hear) = mpsc::channel();
     let read_all = |pipe: Option<Box<dyn Read + Send>>, is_answer: bool| {

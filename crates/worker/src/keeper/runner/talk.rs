@@ -106,15 +106,20 @@ impl Keeper {
     /// Handles a runner that has connected, possibly again.
     fn runner_came(&mut self, slot: usize, now: Now, hello: &Hello) -> io::Result<()> {
         let pid = hello.pid;
+        let parent = procfs::stat(pid).ok().flatten().map(|stat| stat.parent);
         let process = match self.slots[slot].attempt {
             Some(_) => None,
-            None if procfs::stat(pid).ok().flatten().is_some() => {
+            None if parent == Some(std::process::id().cast_signed()) => {
                 let id = self.slots[slot].runner.as_ref().map_or(0, |runner| runner.id);
                 let mut process = self.process(id, pid, now);
                 if self.abandoned {
                     process.forsake(now.monotonic_ms);
                 }
                 Some(process)
+            }
+            // The keeper would never see its end, and in a sandbox the id even means another process.
+            None if parent.is_some() => {
+                return self.runner_never_came(slot, "another process has adopted it; use --no-fork");
             }
             None => return self.runner_never_came(slot, "it ended right after its start"),
         };
