@@ -9,6 +9,7 @@ run: tests may have changed either.
     wire.py         frames over a socket that tests cannot easily lose
     plugin.py       the hooks, for all roles
     options.py      what of the user's options is ignored, refused or done by muster
+    junit.py        ... and who writes the JUnit file
     twins.py        packages that are in the working directory and also installed
 
     listing.py      the list of tests
@@ -16,6 +17,7 @@ run: tests may have changed either.
     imported.py     ... and the project's files that were loaded for it
     written.py      ... and the options that write files
     scopes.py       which fixtures a test shares with others
+    scheduler.py    tests that the suite's scheduler for pytest-xdist keeps together
     order.py        tests that stay together because their order counts
     coupled.py      ... or because they share a variable or a file
     stores.py       ... or one reads what another has stored

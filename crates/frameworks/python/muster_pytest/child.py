@@ -7,7 +7,7 @@ import signal
 import sys
 import weakref
 
-from muster_pytest import anew, capture, ci_lines, environment, measure, opened, processes, recorders, terminal, wire
+from muster_pytest import anew, capture, ci_lines, environment, junit, measure, opened, processes, recorders, terminal, wire
 
 _getsignal = signal.getsignal
 
@@ -93,7 +93,7 @@ def worker_input(config, context):
 
 def worker_output(config):
     """For what plugins leave to the controller; with what they would have put there while they were configured."""
-    return {"flaky_report": ""} if config.pluginmanager.hasplugin("flaky") else {}
+    return {"flaky_report": ""} if any(map(config.pluginmanager.hasplugin, ("flaky", "flaky.flaky_pytest_plugin"))) else {}
 
 
 def become_runner(session, context, workerinput):
@@ -123,6 +123,7 @@ def settle(session, context):
     terminal.silence(config, context.stdio)
     give_directory(config, context)
     recorders.leave_to_template(session)
+    junit.replace_writer(config)
     ci_lines.leave_to_template(config)
     return show_stacks(config)
 

@@ -11,7 +11,7 @@ import pickle
 import struct
 import time
 
-from muster_pytest import beside, limits
+from muster_pytest import beside, junit, limits
 
 _open, _write, _close, _stat, _file = os.open, os.write, os.close, os.stat, open
 # Tests set the clock that tells the time of day, or stop it.
@@ -51,7 +51,7 @@ INCURIOUS = (
 def wants_all(config):
     """Whether somebody beyond pytest itself would look at the reports of tests that passed."""
     option = config.option
-    if getattr(option, "durations", None) is not None or getattr(option, "stepwise", False):
+    if getattr(option, "durations", None) is not None or getattr(option, "stepwise", False) or junit.is_written_by_pytest(config):
         return True
     for name in CURIOUS:
         for implementation in getattr(config.hook, name).get_hookimpls():

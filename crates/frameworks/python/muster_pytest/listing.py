@@ -39,6 +39,7 @@ class Listing:
         self.lines = []
         # Why all tests must run in one process.
         self.one_process = ""
+        self.scheduled: dict[pytest.Item, str] = {}
 
     def note_report(self, report):
         if report.skipped:
@@ -66,7 +67,7 @@ class Listing:
         found = (reordered.remembered(self.config, key) for key in (reordered.FILES, reordered.BEHIND_ALL))
         ordered, shared = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)], *found)
         self.config.stash[inputs.KEY] = inputs.of(shared, [*self.tests.values()])
-        return ordered
+        return ordered | self.scheduled
 
     def rows(self, whole: bool):
         known, files, ordered = scopes.Scopes(), {}, {} if whole else self.groups()

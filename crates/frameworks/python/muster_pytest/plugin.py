@@ -3,12 +3,14 @@
 import contextlib
 import json
 import os
+import sys
 from time import monotonic as _monotonic
 
 import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
+from muster_pytest import junit, scheduler
 from muster_pytest.ahead import Helpers
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.replay import journals
@@ -59,6 +61,8 @@ class Plugin:
             self.seeded.start()
         if context.role in ("template", "runner"):
             self.connection = wire.Connection(context.socket, self.greet)
+            if not self.connection.sees_peer():
+                self.watch.against = "Python runs in a sandbox with its own process ids"
         self.watch.look_at_descriptors()
 
     def greet(self):
@@ -69,9 +73,8 @@ class Plugin:
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_load_initial_conftests(self, early_config, parser):
-        options.accept_distribution(early_config, parser)
         known = early_config.known_args_namespace
-        options.neutralise_distribution(known, self.wishes)
+        options.neutralise_distribution(early_config, known, self.wishes)
         self.twins.follow_options(early_config)
         if self.context.role == "collect":
             known.no_cov = True
@@ -85,6 +88,7 @@ class Plugin:
             self.helpers.start(early_config, self.context.processors - 1)
             self.watch.watch_config(early_config)
         self.note_failure((yield))
+        options.accept_distribution(early_config, parser)
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_cmdline_parse(self):
@@ -110,12 +114,15 @@ class Plugin:
         if self.context.role != "runner":
             self.watch.watch_option(config.option)
         config.pluginmanager.register(again.ServerOff(), "muster_server_off")
-        if not config.pluginmanager.hasplugin("xdist"):
+        if not options.has_xdist(config):
             config.addinivalue_line("markers", "xdist_group(name): tests of one group run in one worker.")
             config.pluginmanager.add_hookspecs(fixtures.Hooks)
             # `-p no:xdist` says that it must not distribute, which it does not.
             name = "xdist.plugin" if config.pluginmanager.is_blocked("xdist") else "xdist"
             config.pluginmanager.register(fixtures, name)
+        elif not config.pluginmanager.hasplugin("xdist"):
+            # Other plugins look for this name before they join the results of workers.
+            config.pluginmanager.register(object(), "xdist")
         self.note_failure((yield))
 
     def pytest_plugin_registered(self, plugin):
@@ -123,6 +130,8 @@ class Plugin:
 
     @pytest.hookimpl(trylast=True)
     def pytest_configure(self, config):
+        # pytest-xdist is configured after this.
+        options.take_distribution_and_limit(config, self.wishes, self.context)
         if self.context.role == "runner":
             terminal.silence(config, self.context.stdio)
 
@@ -159,6 +168,14 @@ class Plugin:
         # Registered last, so that it is called first.
         if not session.config.pluginmanager.is_registered(self.around):
             session.config.pluginmanager.register(self.around)
+        # After an exception muster gets no list, and pytest writes the file.
+        if sys.exc_info()[0] is None:
+            self.plan_junit(session.config)
+
+    def plan_junit(self, config: pytest.Config) -> None:
+        if config.pluginmanager.hasplugin("junitxml") and not self.wishes.junit:
+            self.wishes.junit = junit.style(config)
+            self.wishes.junitxml = junit.choose_writer(config, self.wishes.given_xmlpath)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session):
@@ -187,6 +204,7 @@ class Plugin:
         going_on = session.config.option.continue_on_collection_errors
         role, failed = self.context.role, self.has_failed(session)
         self.stop_rewriting()
+        self.plan_junit(session.config)
         self.watch.stop()
         self.seeded.stop()
         self.listing.name_tests(session.items, going_on, self.wishes.maxfail)
@@ -196,7 +214,8 @@ class Plugin:
         if role == "runner" and (failed or not journals(self.context.directory)) and self.given.tell_missing(self.listing):
             return True
         if not failed and role != "runner":
-            self.listing.one_process = looped or together.reason(session)
+            self.listing.one_process = looped or options.one_process(session.config, self.wishes) or together.reason(session)
+            self.listing.scheduled = scheduler.groups(session, self.wishes)
             # One slot is exactly pytest, and a single test needs no more.
             is_single = self.context.only_worker and len(self.listing.tests) == 1
             self.whole = role == "template" and bool(self.context.alone or is_single or self.listing.one_process)

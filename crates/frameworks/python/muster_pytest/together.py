@@ -10,7 +10,17 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from muster_pytest import anew, child, forking, gathering, loops, opened, order, records
+from muster_pytest import (
+    anew,
+    child,
+    forking,
+    gathering,
+    junit,
+    loops,
+    opened,
+    order,
+    records,
+)
 
 if TYPE_CHECKING:
     from types import FunctionType
@@ -46,6 +56,7 @@ def reason(session: pytest.Session) -> str:
         or of_last_test(session.config)
         or gathering.reason(session)
         or records.reason(session.items)
+        or of_junit(session.config)
         or of_locks(session)
         or of_process(session)
     )
@@ -89,7 +100,8 @@ def of_plugins(session: pytest.Session) -> str:
     manager = session.config.pluginmanager
     if manager.hasplugin("TestmonCollect"):
         return "pytest-testmon notes which test used what of the code in one process"
-    if manager.hasplugin("harvest") and any(HARVESTS.intersection(getattr(item, "fixturenames", ())) for item in session.items):
+    harvests = manager.hasplugin("harvest") or manager.hasplugin("pytest_harvest.plugin")
+    if harvests and any(HARVESTS.intersection(getattr(item, "fixturenames", ())) for item in session.items):
         return "pytest-harvest gives a test the results of all earlier ones"
     if manager.hasplugin("pytest-benchmark") or manager.hasplugin("benchmark"):
         option = session.config.option
@@ -103,6 +115,15 @@ def of_order(items: list[pytest.Item]) -> str:
     for item in items:
         if order.is_around_all(item):
             return f"{item.nodeid} is marked to run before or after all other tests"
+    return ""
+
+
+def of_junit(config: pytest.Config) -> str:
+    """A runner that loads the suite itself also runs its last hooks, before the file exists."""
+    muster = config.pluginmanager.get_plugin("muster")
+    hooks = (hook.function for name in ENDS for hook in getattr(config.hook, name).get_hookimpls())
+    if muster and junit.is_written_by_pytest(config) and any(map(gathering.is_own, hooks)) and forking.reason_against(muster.watch):
+        return "the suite uses pytest's JUnit file, and cannot be forked"
     return ""
 
 

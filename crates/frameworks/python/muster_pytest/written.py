@@ -6,7 +6,7 @@ import importlib
 import os
 from typing import TYPE_CHECKING
 
-from muster_pytest import gathering, journal, together
+from muster_pytest import gathering, journal, junit, together
 
 if TYPE_CHECKING:
     import pytest
@@ -31,6 +31,8 @@ def header(config: pytest.Config, one_process: bool) -> dict[str, object]:
     """The fields of the listing that are about files (docs/runner-protocol.md)."""
     option = config.option
     joined, others = asked(config, JOINED), asked(config, OTHERS)
+    if junit.is_written_by_pytest(config):
+        joined["--junitxml"] = str(option.xmlpath)
     joined_paths, paths = [*joined.values()], [*others.values()]
     if getattr(option, "htmlpath", None):
         joined_paths.append(os.path.join(os.path.dirname(option.htmlpath), "assets"))

@@ -1,0 +1,102 @@
+//! Options that muster takes over, when the suite's hooks set or use them.
+
+mod support;
+
+use std::collections::BTreeSet;
+
+use support::nodes::Nodes;
+use support::suite::Suite;
+
+const TESTS: &str = "\
+import pytest
+@pytest.mark.parametrize('number', range(20))
+def test_step(number, record_testsuite_property, worker_id):
+    if __name__ == 'test_b' and number == 5: record_testsuite_property('build', '7')
+    with open('ran', 'a') as file: file.write(f'{worker_id}\\n')
+    assert number != 1
+";
+const SETS_PATH: &str = "def pytest_configure(config): config.option.xmlpath = 'own.xml'";
+const EDITS_FILE: &str = "\
+import pathlib
+def pytest_unconfigure():
+    file = pathlib.Path('own.xml')
+    file.write_text(file.read_text().replace('test_step', 'edited'))
+";
+
+fn suite(conftest: &str) -> Option<Suite> {
+    Suite::new(&[("test_a.py", TESTS), ("test_b.py", TESTS), ("conftest.py", conftest)])
+}
+
+#[track_caller]
+fn assert_whole(report: &str, name: &str) {
+    let counts =
+        [&format!(" name=\"{name}["), "<failure", "name=\"build\"", "muster."].map(|text| report.matches(text).count());
+    assert_eq!(counts, [40, 2, 1, 0], "{report}");
+}
+
+#[test]
+fn junit_file_of_a_hook_has_all_tests() {
+    for (conftest, name) in [(SETS_PATH, "test_step"), (EDITS_FILE, "edited")] {
+        for mode in ["--slots=1", "--slots=2", "--no-fork"] {
+            let Some(suite) = suite(conftest) else { return };
+            let option = if conftest == SETS_PATH { "-q" } else { "--junitxml=own.xml" };
+            suite.muster(&[mode, "--junit", "all.xml", "--", option]).exits(1).does_not_say("after its last test");
+            assert_whole(&suite.sandbox.read("own.xml"), name);
+            assert_eq!(suite.sandbox.read("all.xml").matches("<testcase ").count(), 40);
+        }
+    }
+}
+
+#[test]
+fn junit_file_of_a_hook_covers_all_workers() {
+    let files = [
+        ("project/test_a.py", TESTS),
+        ("project/test_b.py", TESTS),
+        ("project/conftest.py", EDITS_FILE),
+        ("project/pytest.ini", ""),
+    ];
+    let Some(suite) = Suite::new(&files) else { return };
+    let sandbox = &suite.sandbox;
+    let nodes = Nodes::start(sandbox, 1);
+    let _workers = ["w1", "w2"].map(|name| nodes.worker(sandbox, name, "--slots 1"));
+    let mut command = sandbox.muster(nodes.line("run").split_whitespace());
+    command.arg("--python").arg(suite.python).args(["--", "--junitxml=own.xml"]).current_dir(sandbox.path("project"));
+    sandbox.start_command("run", command).wait().exits(1).does_not_say("after its last test");
+    assert_whole(&sandbox.read("project/own.xml"), "edited");
+}
+
+#[test]
+fn error_inside_pytest_leaves_a_junit_file() {
+    let Some(suite) = suite("def pytest_collection_modifyitems(): 1 / 0") else { return };
+    suite.muster(&["--", "--junitxml=own.xml"]).exits(5);
+    assert!(suite.sandbox.read("own.xml").contains("ZeroDivisionError"));
+}
+
+#[test]
+fn hook_may_turn_xdist_on() {
+    let conftest = "import pytest\n@pytest.hookimpl(tryfirst=True)\ndef pytest_cmdline_main(config): config.option.numprocesses = 2";
+    let Some(suite) = suite(conftest) else { return };
+    suite.muster(&[]).exits(1).says("40 selected = 38 passed + 2 failed");
+}
+
+#[test]
+fn no_workers_means_one_process() {
+    for option in ["-n0", "-n1"] {
+        let Some(suite) = suite("") else { return };
+        suite.muster(&["--slots=2", "--", "-n", "auto", option]).exits(1).says("all tests run in one process");
+        assert_eq!(suite.sandbox.lines("ran"), ["master"; 40]);
+    }
+}
+
+#[test]
+fn scope_of_an_own_scheduler_stays_together() {
+    let conftest = "\
+from xdist.scheduler import LoadScopeScheduling
+class ByDatabase(LoadScopeScheduling):
+    def _split_scope(self, nodeid): return 'database'
+def pytest_xdist_make_scheduler(config, log): return ByDatabase(config, log)
+";
+    let Some(suite) = suite(conftest) else { return };
+    suite.muster(&["--slots=2", "--", "-n2", "--dist=loadfile"]).exits(1).says("38 passed + 2 failed");
+    assert_eq!(BTreeSet::from_iter(suite.sandbox.lines("ran")).len(), 1);
+}
