@@ -100,3 +100,43 @@ def pytest_xdist_make_scheduler(config, log): return ByDatabase(config, log)
     suite.muster(&["--slots=2", "--", "-n2", "--dist=loadfile"]).exits(1).says("38 passed + 2 failed");
     assert_eq!(BTreeSet::from_iter(suite.sandbox.lines("ran")).len(), 1);
 }
+
+#[test]
+fn test_that_skips_in_workers_runs() {
+    let fixture = "import os, pytest\ndef is_parallel(): return 'PYTEST_XDIST_WORKER' in os.environ\n\
+                   @pytest.fixture(autouse=True)\ndef serial():\n    if is_parallel(): pytest.skip('not with xdist')";
+    let Some(suite) = suite(fixture) else { return };
+    suite.muster(&["--slots=2"]).exits(1).says("conftest.py:5 skips or stops").says("38 passed + 2 failed");
+    suite.muster(&["--slots=2", "--", "-n", "auto"]).exits(0).says("40 skipped");
+}
+
+#[test]
+fn only_guards_about_workers_mean_one_process() {
+    for (code, is_guard) in [
+        (
+            "def pytest_configure(config):\n    n = config.getoption('numprocesses')\n    if n: raise Exception('no -n here')",
+            true,
+        ),
+        ("serial = pytest.mark.skipif('PYTEST_XDIST_WORKER' in os.environ, reason='needs the port')", true),
+        ("def database(worker_id):\n    if not os.path.exists(worker_id): pytest.skip('no database')", false),
+        ("def tool(worker_id, has_xdist):\n    if not has_xdist: pytest.skip('needs xdist')", false),
+    ] {
+        let Some(suite) = suite(&format!("import os, pytest\n{code}")) else { return };
+        assert_eq!(suite.muster(&["--slots=2"]).exits(1).stdout.contains("skips or stops"), is_guard, "{code}");
+    }
+}
+
+#[test]
+fn each_worker_finds_what_the_controller_prepares() {
+    let fixture = "import os, pytest\n@pytest.fixture(autouse=True)\n\
+                   def database(worker_id): assert worker_id == 'master' or os.path.exists(worker_id)";
+    for (hook, is_parallel) in [
+        ("pytest_xdist_setupnodes(specs): [os.mkdir(spec.id) for spec in specs]", true),
+        ("pytest_configure_node(node): node.config.option.numprocesses > 1 and open(node.gateway.id, 'w')", true),
+        ("pytest_configure(config): [os.mkdir(f'gw{n}') for n in range(config.option.numprocesses or 0)]", false),
+    ] {
+        let Some(suite) = suite(&format!("{fixture}\ndef {hook}")) else { return };
+        suite.muster(&["--slots=2", "--", "-n2"]).exits(1).says("38 passed + 2 failed");
+        assert_eq!(suite.sandbox.read("ran").contains("gw"), is_parallel, "{hook}");
+    }
+}

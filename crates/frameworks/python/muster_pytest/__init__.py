@@ -28,6 +28,7 @@ run: tests may have changed either.
     callees.py      ... and of the functions that it names
     surroundings.py ... and of its setups and fixtures
     together.py     why all tests must run in one process
+    guards.py       ... code that refuses or counts workers
     gathering.py    ... hooks that gather something for the end
     records.py      ... fixtures that write something down at the end
     loops.py        ... or a loop over the tests that is not pytest's

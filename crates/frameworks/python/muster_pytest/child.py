@@ -6,6 +6,8 @@ import os
 import signal
 import sys
 import weakref
+from types import SimpleNamespace
+from typing import Any
 
 from muster_pytest import anew, capture, ci_lines, environment, junit, measure, opened, processes, recorders, terminal, wire
 
@@ -62,6 +64,29 @@ def call(implementation, **named):
     return implementation.function(*[named[name] for name in implementation.argnames])
 
 
+def is_of_suite(implementation: Any) -> bool:
+    code = getattr(implementation.function, "__code__", None)
+    return code is not None and not environment.installed(code.co_filename)
+
+
+def call_as_controller(implementation: Any, slots: int, **named: Any) -> None:
+    """The suite's hooks see the number of workers. Installed plugins would take it for a session of pytest-xdist."""
+    option = named["config"].option
+    before = getattr(option, "numprocesses", None)
+    option.numprocesses = slots if is_of_suite(implementation) else before
+    try:
+        call(implementation, **named)
+    finally:
+        option.numprocesses = before
+
+
+def announce_workers(config: Any, context: environment.Context) -> None:
+    """In the template, before there are runners."""
+    specs = [SimpleNamespace(id=f"gw{slot}", popen=True, chdir=None, env={}) for slot in range(context.slots)]
+    for implementation in filter(is_of_suite, own_implementations(config, "pytest_xdist_setupnodes")):
+        call_as_controller(implementation, context.slots, config=config, specs=specs)
+
+
 def identity(config, context):
     """What a worker is known by, to plugins and to tests."""
     return {
@@ -83,7 +108,7 @@ def worker_input(config, context):
         node.workerinput["randomly_seed"] = seed
     for implementation in own_implementations(config, "pytest_configure_node"):
         try:
-            call(implementation, node=node)
+            call_as_controller(implementation, context.slots, config=config, node=node)
         except (KeyError, AttributeError):
             # It was not configured as that of a controller with workers, and has nothing to say.
             continue

@@ -9,7 +9,8 @@ import pytest
 
 class Hooks:
     """Those of pytest-xdist. Muster calls `pytest_configure_node` before a worker is made, whose `node.workerinput` goes to
-    it, and `pytest_testnodedown` when it has ended, whose `node.workeroutput` came from it. The others plugins may have."""
+    it, and `pytest_testnodedown` when it has ended, whose `node.workeroutput` came from it. The suite's own
+    `pytest_xdist_setupnodes` comes before both. The others plugins may have."""
 
     def pytest_configure_node(self, node): ...
     def pytest_testnodeready(self, node): ...

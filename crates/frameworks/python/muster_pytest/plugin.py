@@ -10,7 +10,7 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import junit, scheduler
+from muster_pytest import guards, junit, scheduler
 from muster_pytest.ahead import Helpers
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.replay import journals
@@ -214,7 +214,7 @@ class Plugin:
         if role == "runner" and (failed or not journals(self.context.directory)) and self.given.tell_missing(self.listing):
             return True
         if not failed and role != "runner":
-            self.listing.one_process = looped or options.one_process(session.config, self.wishes) or together.reason(session)
+            self.listing.one_process = looped or self.reason_for_one_process(session)
             self.listing.scheduled = scheduler.groups(session, self.wishes)
             # One slot is exactly pytest, and a single test needs no more.
             is_single = self.context.only_worker and len(self.listing.tests) == 1
@@ -261,6 +261,10 @@ class Plugin:
         garbage.spare_collections(ran_tests=self.runner is not None, exact=exact)
         return True
 
+    def reason_for_one_process(self, session: pytest.Session) -> str:
+        found = options.one_process(session.config, self.wishes) or together.reason(session)
+        return found or ("" if self.context.one_slot else guards.reason(session, wants_workers=bool(self.wishes.processes)))
+
     def tell(self, session, failed, why):
         """The list of tests, to whoever wants it."""
         listing, listener = self.listing, self.listener
@@ -298,6 +302,7 @@ class Plugin:
             factory = getattr(session.config, "_tmp_path_factory", None)
             self.context.basetemp = factory.getbasetemp() if factory is not None else None
             anew.lead(session)
+            child.announce_workers(session.config, self.context)
         if why:
             handover.leave(session.config, self.context, [*self.listing.tests])
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
