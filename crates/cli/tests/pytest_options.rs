@@ -140,3 +140,26 @@ fn each_worker_finds_what_the_controller_prepares() {
         assert_eq!(suite.sandbox.read("ran").contains("gw"), is_parallel, "{hook}");
     }
 }
+
+#[test]
+fn new_process_of_a_slot_keeps_what_was_prepared() {
+    let conftest = "\
+import os, pytest
+is_controller = False
+def pytest_configure_node(node):
+    os.mkdir(node.gateway.id)
+    node.workerinput['dir'] = node.gateway.id
+def pytest_testnodedown(node): os.rmdir(node.workerinput['dir'])
+@pytest.fixture(autouse=True)
+def database(pytestconfig): assert os.path.isdir(pytestconfig.workerinput['dir']) and not is_controller
+";
+    for more in ["", "def pytest_xdist_setupnodes(): globals().update(is_controller=True)"] {
+        let Some(suite) = suite(&format!("{conftest}{more}")) else { return };
+        suite.sandbox.write("test_0.py", "import os\ndef test_exit(): os._exit(1)");
+        suite
+            .muster(&["--slots=2"])
+            .exits(1)
+            .says("38 passed + 2 failed + 1 crashed")
+            .does_not_say("after its last test");
+    }
+}

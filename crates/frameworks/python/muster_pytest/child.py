@@ -42,6 +42,8 @@ class Node:
 
 # Made for workers to be, by their names: each becomes that of the first runner that has left something.
 nodes = {}
+# The `workerinput` of the latest process of each slot.
+last_inputs: dict[int, dict[str, object]] = {}
 
 
 def node_of(config, workerinput):
@@ -80,10 +82,14 @@ def call_as_controller(implementation: Any, slots: int, **named: Any) -> None:
         option.numprocesses = before
 
 
+def announcers(config: Any) -> list[Any]:
+    return [*filter(is_of_suite, own_implementations(config, "pytest_xdist_setupnodes"))]
+
+
 def announce_workers(config: Any, context: environment.Context) -> None:
     """In the template, before there are runners."""
     specs = [SimpleNamespace(id=f"gw{slot}", popen=True, chdir=None, env={}) for slot in range(context.slots)]
-    for implementation in filter(is_of_suite, own_implementations(config, "pytest_xdist_setupnodes")):
+    for implementation in announcers(config):
         call_as_controller(implementation, context.slots, config=config, specs=specs)
 
 
@@ -98,7 +104,7 @@ def identity(config, context):
     }
 
 
-def worker_input(config, context):
+def worker_input(config, context, on_trial=False):
     """The identity, and what plugins add to it. In the template, for a worker to be."""
     context.children = opened.children()
     node = Node(config, identity(config, context))
@@ -107,11 +113,19 @@ def worker_input(config, context):
         # What pytest-randomly tells a worker by a hook of pytest-xdist, which may not be there.
         node.workerinput["randomly_seed"] = seed
     for implementation in own_implementations(config, "pytest_configure_node"):
+        if on_trial and is_of_suite(implementation):
+            continue
         try:
             call_as_controller(implementation, context.slots, config=config, node=node)
         except (KeyError, AttributeError):
             # It was not configured as that of a controller with workers, and has nothing to say.
             continue
+        except Exception:
+            if context.slot not in last_inputs:
+                raise
+            # pytest-xdist never uses a name twice, so a hook may fail to make the same database again.
+            node.workerinput.update(last_inputs[context.slot])
+    last_inputs[context.slot] = node.workerinput
     nodes.setdefault(node.workerinput["workerid"], []).append(node)
     return node.workerinput
 

@@ -207,6 +207,8 @@ class Plugin:
         self.plan_junit(session.config)
         self.watch.stop()
         self.seeded.stop()
+        if child.announcers(session.config):
+            self.watch.against = "the suite has a pytest_xdist_setupnodes, which is only for the controller"
         self.listing.name_tests(session.items, going_on, self.wishes.maxfail)
         if role == "report":
             return None if failed else self.join(session)

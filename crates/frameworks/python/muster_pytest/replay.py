@@ -108,9 +108,17 @@ class Replay:
                 record["node"].workeroutput = record["output"]
                 again.take_report(record["output"])
                 ended[id(record["node"])] = (record["node"], None)
+        names: set[str] = set()
         for node, error in ended.values():
             for implementation in child.own_implementations(self.config, "pytest_testnodedown"):
-                child.call(implementation, node=node, error=error)
+                try:
+                    child.call(implementation, node=node, error=error)
+                except Exception as failure:
+                    # pytest-xdist never uses a name twice, so a hook may fail to remove the same database again.
+                    if node.gateway.id not in names or "workeroutput" in implementation.function.__code__.co_names:
+                        raise
+                    print(f"muster: ignored an error of pytest_testnodedown for another process of {node.gateway.id}: {failure!r}")
+            names.add(node.gateway.id)
 
     def reports(self, record: Record) -> None:
         hook, node = self.config.hook, record["node"]

@@ -174,5 +174,5 @@ def of_process(session: pytest.Session) -> str:
         begins, ends = (gathering.own_hooks(plugin, names) for names in (BEGINS, ENDS))
         if begins and ends:
             return f"{begins[0]} begins something for all tests that {ends[0]} ends"
-    refusing = anew.refusal(session, lambda: child.worker_input(session.config, muster.context))
+    refusing = anew.refusal(session, lambda: child.worker_input(session.config, muster.context, on_trial=True))
     return f"a plugin cannot do its part in several processes: {refusing}" if refusing else ""
