@@ -118,6 +118,10 @@ fn only_guards_about_workers_mean_one_process() {
             true,
         ),
         ("serial = pytest.mark.skipif('PYTEST_XDIST_WORKER' in os.environ, reason='needs the port')", true),
+        (
+            "def mark(item, worker_id):\n    if worker_id == 'master': return\n    item.add_marker(pytest.mark.skip('serial'))",
+            true,
+        ),
         ("def database(worker_id):\n    if not os.path.exists(worker_id): pytest.skip('no database')", false),
         ("def tool(worker_id, has_xdist):\n    if not has_xdist: pytest.skip('needs xdist')", false),
     ] {

@@ -15,7 +15,8 @@ import pytest
 from muster_pytest import environment
 
 # By these, code finds out whether there are workers.
-SIGNS = ("numprocesses", "PYTEST_XDIST_", "workerinput", "worker_id", "xdist_worker", "option.dist", "option, 'dist'", "getoption('dist'")
+OF_WORKER = ("PYTEST_XDIST_", "workerinput", "worker_id", "xdist_worker", "under_xdist", "UNDER_XDIST")
+SIGNS = (*OF_WORKER, "numprocesses", "option.dist", "option, 'dist'", "getoption('dist'")
 STOPS = frozenset(("exit", "fail", "skip", "skipTest", "xfail"))
 CONDITIONAL = frozenset(("skipif", "skipIf", "skipUnless", "xfail"))
 # Other messages are about something that a worker lacks, such as its database.
@@ -41,7 +42,8 @@ def nodes_of(file: str) -> list[ast.AST]:
     """Empty for a file that knows nothing of workers."""
     try:
         source = Path(file).read_bytes()
-        if not has_sign(source.decode("latin-1").replace('"', "'"), SIGNS):
+        text = source.decode("latin-1").replace('"', "'")
+        if not (has_sign(text, SIGNS) and re.search(f"numprocesses|{ABOUT_WORKERS}", text, re.IGNORECASE)):
             return []
         with warnings.catch_warnings():
             # Python has warned of this file when it was imported.
@@ -76,7 +78,15 @@ def condition_of(node: ast.AST) -> ast.expr | None:
         return node.test
     if isinstance(node, ast.Call) and name_of(node.func) in CONDITIONAL and node.args and is_about_workers(node):
         return node.args[0]
+    if isinstance(node, ast.FunctionDef) and any(map(skips_for_workers, ast.walk(node))):
+        # The skip may be far from its condition, as in a loop over all tests.
+        tests = [each.test for each in ast.walk(node) if isinstance(each, ast.If)]
+        return ast.copy_location(ast.Tuple(tests, ast.Load()), tests[0]) if tests else None
     return None
+
+
+def skips_for_workers(node: ast.AST) -> bool:
+    return isinstance(node, ast.Call) and name_of(node.func) == "skip" and is_about_workers(node)
 
 
 def stops(statement: ast.stmt) -> bool:
