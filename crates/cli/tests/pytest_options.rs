@@ -167,3 +167,21 @@ def database(pytestconfig): assert os.path.isdir(pytestconfig.workerinput['dir']
             .does_not_say("after its last test");
     }
 }
+
+#[test]
+fn comment_leaves_the_junit_file_to_muster() {
+    let Some(suite) = suite("\"\"\"CI gives\n--junitxml.\"\"\"\n# See own.xml\ndef pytest_configure(): pass") else {
+        return;
+    };
+    suite.muster(&["--", "--junitxml=own.xml"]).exits(1);
+    assert!(suite.sandbox.read("own.xml").contains("file=\"test_a.py\""));
+}
+
+#[test]
+fn late_default_of_a_hook_changes_nothing() {
+    let conftest = "def pytest_configure(config): config.option.numprocesses = config.option.numprocesses or 'auto'";
+    let Some(suite) = suite(conftest) else { return };
+    suite.muster(&["--slots=2", "--", "-n1"]).exits(1).says("-n 1 was given");
+    suite.sandbox.write("test_c.py", "import missing");
+    suite.muster(&[]).exits(2);
+}

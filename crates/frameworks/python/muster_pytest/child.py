@@ -120,11 +120,12 @@ def worker_input(config, context, on_trial=False):
         except (KeyError, AttributeError):
             # It was not configured as that of a controller with workers, and has nothing to say.
             continue
-        except Exception:
+        except Exception as failure:
             if context.slot not in last_inputs:
                 raise
             # pytest-xdist never uses a name twice, so a hook may fail to make the same database again.
             node.workerinput.update(last_inputs[context.slot])
+            print(f"muster: ignored an error of pytest_configure_node for another process of {node.gateway.id}: {failure!r}")
     last_inputs[context.slot] = node.workerinput
     nodes.setdefault(node.workerinput["workerid"], []).append(node)
     return node.workerinput

@@ -25,6 +25,8 @@ OF_SUITE = "muster.testsuite."
 ATTRIBUTE = "muster.attribute."
 CALL_SECONDS = "muster.call_seconds"
 SESSION_HOOKS = ("pytest_configure", "pytest_sessionstart", "pytest_sessionfinish", "pytest_terminal_summary", "pytest_unconfigure")
+# Lines of comment, and docstrings.
+REMARKS = r'(?m)^[ \t]*(#.*|"""[\s\S]*?""")'
 RECORDER, FORWARDER = "muster_junit", "muster_junit_forwarder"
 
 
@@ -48,7 +50,8 @@ def is_used(config: pytest.Config, path: str) -> bool:
     others = (hook for hook in hooks if not str(hook.__module__).startswith(("_pytest.", "muster_pytest")))
     of_suite = rf"\b(xmlpath|junit-?xml|{re.escape(os.path.basename(path))})\b"
     for file in {hook.__code__.co_filename for hook in others if hasattr(hook, "__code__")}:
-        if re.search(r"\bxmlpath\b" if environment.installed(file) else of_suite, "".join(linecache.getlines(file))):
+        pattern, source = r"\bxmlpath\b" if environment.installed(file) else of_suite, "".join(linecache.getlines(file))
+        if re.search(pattern, source) and re.search(pattern, re.sub(REMARKS, "", source)):
             return True
     return False
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from muster_pytest import fixtures
 from muster_pytest.environment import Context
 
 # Attribute of `config.option`, and how the user knows it: what only pytest itself can do.
@@ -70,7 +71,7 @@ def complaint(error):
 
 def has_xdist(config: pytest.Config) -> bool:
     """A plugin that is loaded by hand has the name of its module."""
-    return any(map(config.pluginmanager.hasplugin, ("xdist", "xdist.plugin")))
+    return any(config.pluginmanager.get_plugin(name) not in (None, fixtures) for name in ("xdist", "xdist.plugin"))
 
 
 def accept_distribution(early_config, parser):
@@ -115,7 +116,6 @@ def neutralise_distribution(config, option, wishes):
 
 
 def take_distribution_and_limit(config: pytest.Config, wishes: Wishes, context: Context) -> None:
-    """Called before and after plugins are configured, because their hooks may set these options, too."""
     option = config.option
     if has_xdist(config) and (getattr(option, "numprocesses", 0) or getattr(option, "tx", ())):
         # With workers, pytest-xdist runs the other tests after a file that cannot be loaded.
@@ -125,6 +125,19 @@ def take_distribution_and_limit(config: pytest.Config, wishes: Wishes, context: 
     option.maxfail = 0
     if context.failures_max == 0:
         context.failures_max = wishes.maxfail
+
+
+def take_from_hooks(config: pytest.Config, wishes: Wishes, context: Context) -> None:
+    """After plugins are configured: their hooks may have set these options, too."""
+    processes, dist = wishes.processes, wishes.dist
+    if not getattr(config.option, "tx", None) and not processes:
+        # By now pytest-xdist would start no workers, whatever the other options say.
+        neutralise_distribution(config, config.option, Wishes())
+    take_distribution_and_limit(config, wishes, context)
+    # The hooks could not see the user's own choice.
+    wishes.dist = dist or wishes.dist
+    if processes and wishes.processes != 0:
+        wishes.processes = processes
 
 
 def take_over(config, wishes, context):

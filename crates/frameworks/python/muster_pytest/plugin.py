@@ -131,7 +131,7 @@ class Plugin:
     @pytest.hookimpl(trylast=True)
     def pytest_configure(self, config):
         # pytest-xdist is configured after this.
-        options.take_distribution_and_limit(config, self.wishes, self.context)
+        options.take_from_hooks(config, self.wishes, self.context)
         if self.context.role == "runner":
             terminal.silence(config, self.context.stdio)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 from collections import Counter
 from typing import TYPE_CHECKING
 
@@ -10,6 +9,16 @@ from muster_pytest import options, scopes
 
 if TYPE_CHECKING:
     import pytest
+
+
+class SilentLog:
+    """In place of the debug log, whose class differs between versions of pytest-xdist."""
+
+    def __getattr__(self, _name: str) -> SilentLog:
+        return self
+
+    def __call__(self, *_words: object) -> None:
+        pass
 
 
 def groups(session: pytest.Session, wishes: options.Wishes) -> dict[pytest.Item, str]:
@@ -42,7 +51,6 @@ def make(config: pytest.Config, wishes: options.Wishes) -> object:
     before = {name: vars(config.option)[name] for name in expected}
     vars(config.option).update(expected)
     try:
-        log = importlib.import_module("xdist.remote").Producer("muster", enabled=False)
-        return config.hook.pytest_xdist_make_scheduler(config=config, log=log)
+        return config.hook.pytest_xdist_make_scheduler(config=config, log=SilentLog())
     finally:
         vars(config.option).update(before)
