@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs real suites with their own tools and with muster, and says test by test where muster's answer is another one.
 
-    tools/bench/parity.py [--muster PATH] [--tool pytest|cargo|go] [--cluster | --apart] [--json FILE] [--work DIR] [SUITE ...]
+    tools/bench/parity.py [--muster PATH] [--tool pytest|cargo|go] [--slots N | --cluster | --apart] [--json FILE] [--work DIR] [SUITE ...]
 
 The suites stand in suites.toml: Python packages from PyPI, crates, and Go modules out of Debian's packages. Each runs twice
 with its own tool and twice with muster, the second time with history, always in a fresh copy of its source. Compared are the
@@ -12,6 +12,7 @@ Prints a table for docs/parity.md, and below it what differs. Exits with 1 if an
 apt-get; the registries are asked only the first time. Run by root, the tests have no network but loopback.
 """
 
+import argparse
 import dataclasses
 import json
 import subprocess
@@ -93,24 +94,24 @@ def some(names: list[str]) -> str:
     return f"{len(names)} ({', '.join(names[:NAMED_MAX])}{', ...' if len(names) > NAMED_MAX else ''})"
 
 
-def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float, on_cluster: bool, apart: bool) -> Answer:
+def answer(suite: suites.Suite, args: argparse.Namespace) -> Answer:
     """Runs a suite with both tools, and compares."""
     row = Answer(suite.name, suite.tool, suite.version)
     try:
-        ready = suites.Prepared(suite, work)
+        ready = suites.Prepared(suite, args.work)
     except (OSError, ValueError, subprocess.SubprocessError) as error:
         row.unfit = f"cannot be prepared: {error}"
         return row
     row.version = ready.version()
     logs = [ready.home / f"{name}.log" for name in ("plain-1", "plain-2", "muster-1", "muster-2")]
     ready.forget()
-    plain = run(ready, None, logs[0], limit_s), run(ready, None, logs[1], limit_s)
+    plain = run(ready, None, logs[0], args.limit), run(ready, None, logs[1], args.limit)
     row.tests, row.counts = len(plain[0].results), results.counts(plain[0].results)
     if not plain[0].results or None in (plain[0].ended.code, plain[1].ended.code):
         row.unfit = f"{TOOLS[suite.tool]} does not end with results, see {logs[0]}"
         return row
-    argv = ready.on_cluster(muster, apart) if on_cluster or apart else ready.with_muster(muster)
-    ours = run(ready, argv, logs[2], limit_s), run(ready, argv, logs[3], limit_s)
+    argv = ready.on_cluster(args.muster, args.apart) if args.cluster or args.apart else ready.with_muster(args.muster, args.slots)
+    ours = run(ready, argv, logs[2], args.limit), run(ready, argv, logs[3], args.limit)
     first, again = (compare(plain, one) for one in ours)
     both = [what for what in first if what in again]
     row.differs = both + [f"{what} (first run)" for what in first if what not in both]
@@ -121,6 +122,7 @@ def answer(suite: suites.Suite, work: Path, muster: str, limit_s: float, on_clus
 def main() -> None:
     options = common.parser(__doc__ or "", "suites")
     options.add_argument("--tool", choices=TOOLS, action="append", help="only suites of this tool")
+    options.add_argument("--slots", type=int, default=suites.SLOTS, metavar="N", help="without a cluster [%(default)s]")
     options.add_argument("--cluster", action="store_true", help="muster runs on two workers on loopback")
     options.add_argument("--apart", action="store_true", help="the same, but they cannot see the suite (needs root)")
     options.add_argument("--json", type=Path, metavar="FILE", help="write the rows there, too")
@@ -131,7 +133,7 @@ def main() -> None:
     print("| suite | version | tests | muster's answers |\n|---|---|---|---|")
     rows = []
     for suite in chosen:
-        rows.append(answer(suite, args.work, args.muster, args.limit, args.cluster, args.apart))
+        rows.append(answer(suite, args))
         print(rows[-1].row(), flush=True)
         if args.json:
             args.json.write_text(json.dumps([dataclasses.asdict(row) for row in rows], indent=1) + "\n")
