@@ -24,6 +24,7 @@ pub(crate) async fn attach(context: &Context, args: &AttachArgs) -> CommandResul
     drop(reader);
     let asked = run.options.as_ref().and_then(|options| programs::Invocation::of(options.runner.as_ref()?));
     let slots = asked.map_or(args.hosting.slots, |asked| asked.slots(args.hosting.slots));
+    let slots = run.options.as_ref().map_or(slots, |options| super::pytest::slots(options, slots));
     let mut follow = Follow::begin(context, &Hosting { slots }, &args.reports, &run_id, false)?;
     follow.ends = SessionEnds::of(&run);
     follow.fetch.in_copy = follow.ends.in_copy;

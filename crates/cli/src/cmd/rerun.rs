@@ -48,7 +48,14 @@ pub(crate) async fn rerun(context: &Context, args: &RerunArgs) -> CommandResult 
     let mut hosting = Hosting { slots: args.hosting.slots };
     let source = match options.runner.as_ref().map(programs::Invocation::of) {
         None => Source::Commands(Box::default()),
-        Some(None) => Source::Pytest(pytest::Request::default()),
+        Some(None) => {
+            let is_default = hosting.slots.is_none() && context.place.cluster.is_none();
+            if let Some(runner) = &mut options.runner {
+                muster_frameworks::pytest::expect_default_slots(runner, is_default);
+            }
+            hosting.slots = pytest::slots(&options, hosting.slots);
+            Source::Pytest(pytest::Request::default())
+        }
         Some(Some(asked)) => {
             hosting.slots = asked.slots(hosting.slots);
             Source::Programs(asked)

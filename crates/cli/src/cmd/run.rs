@@ -57,7 +57,9 @@ fn source(context: &Context, args: &mut RunArgs, commands: bool) -> Result<(Sour
         return Ok((Source::Commands(Box::new(selected)), selection::options(args, place, &description)));
     }
     let Some(asked) = asked(context, args)? else {
-        return pytest::Request::of(args, place).map(|(request, options)| (Source::Pytest(request), options));
+        let (request, options) = pytest::Request::of(args, place)?;
+        args.hosting.slots = pytest::slots(&options, args.hosting.slots);
+        return Ok((Source::Pytest(request), options));
     };
     if args.collect == Collect::Worker {
         return Err(not_on_workers(&asked.framework));

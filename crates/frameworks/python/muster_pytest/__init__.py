@@ -9,6 +9,7 @@ run: tests may have changed either.
     wire.py         frames over a socket that tests cannot easily lose
     plugin.py       the hooks, for all roles
     options.py      what of the user's options is ignored, refused or done by muster
+    process_limit.py  ... and how many processes they allow
     junit.py        ... and who writes the JUnit file
     twins.py        packages that are in the working directory and also installed
 

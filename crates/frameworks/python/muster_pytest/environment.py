@@ -30,6 +30,7 @@ PRIVATE = (
     "MUSTER_BUNDLES",
     "MUSTER_END_CAN_FAIL",
     "MUSTER_ONLY_WORKER",
+    "MUSTER_DEFAULT_SLOTS",
     "MUSTER_FAILURES_MAX",
 )
 # By which muster gives all processes of a run the same hashes, where the user has not; what tests start has its own.
@@ -56,6 +57,9 @@ class Context:
         self.run = given.get("MUSTER_RUN_ID") or "muster"
         self.slot = int(given.get("MUSTER_SLOT") or 0)
         self.slots = int(given.get("MUSTER_SLOTS") or 1)
+        # Nobody has chosen that number, so the suite may.
+        self.default_slots = bool(given.get("MUSTER_DEFAULT_SLOTS"))
+        self.runners_max: int | None = None
         # For loading the suite. A process without a keeper has no slots.
         self.processors = self.slots if self.socket else os.cpu_count() or 1
         self.only_worker = bool(given.get("MUSTER_ONLY_WORKER"))

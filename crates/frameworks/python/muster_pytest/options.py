@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from muster_pytest import fixtures
+from muster_pytest import fixtures, process_limit
 from muster_pytest.environment import Context
 
 # Attribute of `config.option`, and how the user knows it: what only pytest itself can do.
@@ -47,6 +47,8 @@ class Wishes:
         self.dist = ""
         # The value of `-n`.
         self.processes: int | str | None = None
+        self.auto: process_limit.Limit | None = None
+        self.maxprocesses: process_limit.Limit | None = None
         self.end_can_fail = False
 
     def ignore(self, text):
@@ -92,10 +94,29 @@ def own_options(config: pytest.Config) -> set[str]:
     return {option.dest for group in groups if group.name not in ("xdist", "muster") for option in group.options}
 
 
-def one_process(config: pytest.Config, wishes: Wishes) -> str:
+def limit(wishes: Wishes, context: Context) -> process_limit.Limit | None:
+    """The lowest limit of processes. Slots that somebody has chosen override `-n`, unless it forbids parallel runs."""
+    counts = context.default_slots or wishes.processes in (0, 1)
+    wanted = (wishes.auto or process_limit.given("-n", wishes.processes)) if counts else None
+    return min(filter(None, (wanted, wishes.maxprocesses)), default=None)
+
+
+def limit_slots(wishes: Wishes, context: Context) -> list[str]:
+    """Applies a limit of several processes. Returns lines for people."""
+    found = limit(wishes, context)
+    if found is not None and found.processes < context.slots:
+        context.slots = context.runners_max = found.processes
+        return [f"tests run in {found.processes} processes: {found.reason}"]
+    if isinstance(wishes.processes, int) and wishes.processes != context.slots and not context.default_slots:
+        return [f"-n {wishes.processes} is ignored: the number of slots decides"]
+    return []
+
+
+def one_process(config: pytest.Config, wishes: Wishes, context: Context) -> str:
     """Why options like those of pytest-xdist allow no workers; empty if they do."""
-    if wishes.processes in (0, 1):
-        return f"-n {wishes.processes} was given"
+    found = limit(wishes, context)
+    if found is not None and found.processes <= 1:
+        return found.reason
     return "the suite has its own option `dist`, which workers would change" if "dist" in own_options(config) else ""
 
 
@@ -110,7 +131,9 @@ def neutralise_distribution(config, option, wishes):
             continue
         if dest == "dist":
             wishes.dist = value
-        if dest != "numprocesses" or wishes.processes != 1:
+        if dest == "maxprocesses":
+            wishes.maxprocesses = process_limit.given(names[0], value)
+        elif dest != "numprocesses":
             wishes.ignore(names[0] if action == "store_true" else f"{names[0]} {value}")
         setattr(option, dest, list(unused) if isinstance(unused, list) else unused)
 
@@ -149,6 +172,8 @@ def take_over(config, wishes, context):
     if not context.collect:
         # Another process has selected the tests, maybe with a cache that this one lacks.
         option.last_failed_no_failures = "all"
+    if context.default_slots and context.role != "runner":
+        wishes.auto = process_limit.of_auto(config)
     take_distribution_and_limit(config, wishes, context)
     wishes.end_can_fail = bool(getattr(option, "cov_source", None))
     wishes.given_xmlpath = getattr(option, "xmlpath", None)

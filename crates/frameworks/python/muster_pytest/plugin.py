@@ -221,6 +221,8 @@ class Plugin:
             # One slot is exactly pytest, and a single test needs no more.
             is_single = self.context.only_worker and len(self.listing.tests) == 1
             self.whole = role == "template" and bool(self.context.alone or is_single or self.listing.one_process)
+            if not (self.whole or self.listing.one_process):
+                self.listing.lines += options.limit_slots(self.wishes, self.context)
         why = "" if failed or self.whole or role == "runner" else forking.reason_against(self.watch)
         # A suite that stays in one process only because it is quick ends as it did in forked runners.
         exact = bool(why or self.context.one_slot or self.listing.one_process)
@@ -264,7 +266,7 @@ class Plugin:
         return True
 
     def reason_for_one_process(self, session: pytest.Session) -> str:
-        found = options.one_process(session.config, self.wishes) or together.reason(session)
+        found = options.one_process(session.config, self.wishes, self.context) or together.reason(session)
         return found or ("" if self.context.one_slot else guards.reason(session, wants_workers=bool(self.wishes.processes)))
 
     def tell(self, session, failed, why):

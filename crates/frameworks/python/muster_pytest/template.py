@@ -33,13 +33,14 @@ class Template:
 
     def serve(self, why, whole, opened):
         """Until `finish`; None then. In a forked process, and in one that is to run the `whole` suite: its runner."""
+        limit = {"runners_max": self.context.runners_max} if self.context.runners_max else {}
         if whole:
             self.connection.send({"type": "ready", "fork": False, "whole": True, "why": ""})
         elif why:
-            self.connection.send({"type": "ready", "fork": False, "why": why})
+            self.connection.send({"type": "ready", "fork": False, "why": why, **limit})
         else:
             forking.flush_files(opened)
-            self.connection.send({"type": "ready", "fork": True, "why": ""})
+            self.connection.send({"type": "ready", "fork": True, "why": "", **limit})
         emptying = iter(()) if whole else old_folders.emptying(self.session.config)
         while True:
             message = self.connection.receive(limits.COPY_LOOK_MS)

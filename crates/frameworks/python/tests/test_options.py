@@ -7,7 +7,7 @@ def test_options_of_xdist_are_accepted_and_ignored_without_it(suite, keeper):
     suite(**{"pytest.ini": "[pytest]\naddopts = -n 4 --dist loadfile --maxprocesses=8\n"}, test_a="def test_0(): pass\n")
     keeper.run_all()
     header = keeper.said("header")
-    assert any("-n 4" in line and "--dist loadfile" in line for line in header["lines"])
+    assert all(option in " ".join(header["lines"]) for option in ("-n 4", "--dist loadfile"))
     assert header["dist"] == "loadfile"
 
 

@@ -97,6 +97,12 @@ fn file_of(path: &OsString) -> PathBuf {
     PathBuf::from(std::ffi::OsStr::from_bytes(&bytes[..end]))
 }
 
+/// Returns the file with pytest's settings in this directory.
+pub(super) fn config_file(dir: &Path) -> Option<PathBuf> {
+    let shared = SHARED_FILES.iter().filter(|(name, sections)| section_of(&dir.join(name), sections).is_some());
+    OWN_FILES.iter().chain(shared.map(|(name, _)| name)).map(|name| dir.join(name)).find(|path| path.is_file())
+}
+
 fn configured(dir: &Path) -> Option<String> {
     let own = OWN_FILES.iter().map(|name| dir.join(name)).find(|path| path.is_file());
     if let Some(path) = own {

@@ -15,6 +15,7 @@ pub mod listing;
 mod load_error;
 pub mod names;
 mod plugin;
+mod processes;
 pub mod python;
 mod spec;
 mod tasks;
@@ -22,8 +23,9 @@ mod tasks;
 pub use group::{GroupBy, SUITE_GROUP};
 pub use load_error::load_error;
 pub use plugin::{PLUGIN, install};
+pub use processes::processes_wanted;
 pub use spec::{
-    PLUGIN_ARGUMENT, Suite, expect_bundles, expect_shape, expect_test_time, expect_verdict_at_end, run_in_one_process,
-    runner_spec,
+    PLUGIN_ARGUMENT, Suite, expect_bundles, expect_default_slots, expect_shape, expect_test_time,
+    expect_verdict_at_end, has_default_slots, run_in_one_process, runner_spec,
 };
 pub use tasks::tasks;

@@ -24,6 +24,8 @@ const FAILURES_MAX: &str = "MUSTER_FAILURES_MAX";
 const ONE_PROCESS: &str = "MUSTER_ONE_PROCESS";
 /// Variable that makes each runner load the suite itself.
 const NO_FORK: &str = "MUSTER_NO_FORK";
+/// Variable for [`expect_default_slots`].
+const DEFAULT_SLOTS: &str = "MUSTER_DEFAULT_SLOTS";
 /// Variable for [`expect_shape`].
 const LIST_SHAPE: &str = "MUSTER_LIST_SHAPE";
 
@@ -84,6 +86,17 @@ pub fn run_in_one_process(spec: &mut RunnerSpec) {
 /// Tells the suite how long its tests took last time. If it cannot be forked, it weighs that against loading again.
 pub fn expect_test_time(spec: &mut RunnerSpec, us: u64) {
     spec.env.push(EnvVar { key: "MUSTER_TEST_MS".into(), value: (us / 1_000).to_string().into() });
+}
+
+/// Notes whether nobody has chosen the number of slots. Then pytest-xdist's `-n` does.
+pub fn expect_default_slots(spec: &mut RunnerSpec, is_default: bool) {
+    spec.env.retain(|variable| variable.key != DEFAULT_SLOTS);
+    spec.env.extend(is_default.then(|| EnvVar { key: DEFAULT_SLOTS.into(), value: "1".into() }));
+}
+
+/// Returns what [`expect_default_slots`] has noted.
+pub fn has_default_slots(spec: &RunnerSpec) -> bool {
+    spec.env.iter().any(|variable| variable.key == DEFAULT_SLOTS)
 }
 
 /// Lets workers find a test by its position, if their own list has this shape. An empty shape forbids that.

@@ -1,5 +1,7 @@
 //! Messages from a template or a runner to the keeper.
 
+use std::num::NonZeroUsize;
+
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
@@ -20,6 +22,9 @@ pub enum RunnerMessage {
         /// Reason why it cannot be forked.
         #[serde(default)]
         why: String,
+        /// Number of runners that the suite allows at once, if it has a limit.
+        #[serde(default, skip_serializing_if = "is_default")]
+        runners_max: Option<NonZeroUsize>,
     },
     /// A template could not fork a runner.
     ForkFailed {

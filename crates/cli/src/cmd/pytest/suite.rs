@@ -52,6 +52,7 @@ pub(super) fn find(args: &RunArgs, place: &ProjectDir) -> Result<Found, Failure>
     };
     let mut spec = pytest::runner_spec(&program, &suite, !args.pytest.no_fork);
     spec.listed_by_worker = there;
+    pytest::expect_default_slots(&mut spec, here && args.hosting.slots.is_none());
     let description = describe(&spec);
     Ok(Found { interpreter, spec, description })
 }

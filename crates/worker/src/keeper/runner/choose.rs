@@ -7,6 +7,7 @@ use super::super::start_check::StartCheck;
 use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
 use super::process::{Runner, Stage};
+use super::stretch::run_of;
 
 /// Next use of a free slot.
 pub(in super::super) enum Next {
@@ -44,6 +45,9 @@ impl Keeper {
         let (mut at, mut passed_over) = (0, false);
         while at < self.queue.len() {
             match self.use_of(at, now) {
+                Use::Begins(Next::Runner(..)) if self.is_at_limit(run_of(&self.queue[at])) => {
+                    (at, passed_over) = (at + 1, true);
+                }
                 Use::Begins(next) => match self.room_for(Needs::of(&self.queue[at])) {
                     StartCheck::Enough => return next,
                     StartCheck::TooFewSlots => return Next::NoRoom,
@@ -158,6 +162,7 @@ impl Keeper {
         self.another_suite_waits(run, now)
             || others.any(|start| match self.room_for(Needs::of(start)) {
                 _ if is_shared(start) && self.claimant(start) == Some(slot) => true,
+                _ if run_of(start) == run && self.is_at_limit(run) => true,
                 StartCheck::Enough => false,
                 StartCheck::TooFewSlots => true,
                 StartCheck::TooFewGpus => self.slots[slot].held.needs().gpus > 0,

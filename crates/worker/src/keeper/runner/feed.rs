@@ -291,7 +291,7 @@ impl Keeper {
         let env = self.gpu_variables(slot);
         let id = self.runners.new_id();
         let stdio_path = self.options.spool.with_extension(format!("runner{id}"));
-        let (cookie, slots) = (self.cookie_of(id), self.slots.len());
+        let (cookie, number, slots) = (self.cookie_of(id), self.runner_number(run, slot), self.runners_max(run));
         let Some(template) = self.template_of(now, run)? else { return Ok(()) };
         let Stage::Ready { runners: origin } = template.stage else { return Ok(()) };
         let (template_id, run_id) = (template.id, template.context.told().run_id.clone());
@@ -301,6 +301,7 @@ impl Keeper {
             id,
             run,
             run_id: run_id.clone(),
+            number,
             expected_until_ms: (origin == Origin::Forked).then_some(now.monotonic_ms + RUNNER_CONNECT_MS_MAX),
             reserved: None,
             isolated: alone.is_some(),
@@ -334,7 +335,7 @@ impl Keeper {
         } else {
             let stdio = text_of(runner.stdio_path.as_os_str().as_bytes());
             let env = env.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-            let place = Place { id, slot: slot as u64, slots: slots as u64, stdio, cookie, env };
+            let place = Place { id, slot: number as u64, slots: slots as u64, stdio, cookie, env };
             let tell =
                 if origin == Origin::Template { KeeperMessage::Serve(place) } else { KeeperMessage::Fork(place) };
             let told = self.runners.hub.as_mut().is_some_and(|hub| hub.tell(template_id, &tell));
@@ -361,7 +362,8 @@ impl Keeper {
         let mut context = self.runners.templates.get(run_id).ok_or_else(gone)?.context.clone();
         let spec = context.told().runner.clone().unwrap_or_default();
         let output = printed_to(&runner.stdio_path)?;
-        let role = Role::Runner { slot, stdio: &runner.stdio_path };
+        let (number, runners_max) = (runner.number, self.runners_max(runner.run));
+        let role = Role::Runner { slot, number, runners_max, stdio: &runner.stdio_path };
         self.spawn_runner_process(&mut context, &spec, runner.id, role, &output)
     }
 

@@ -14,6 +14,7 @@ mod ends;
 mod feed;
 mod hub;
 mod interrupted;
+mod limit;
 mod order;
 mod pick;
 mod process;

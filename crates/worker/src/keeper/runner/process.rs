@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use muster_frameworks::runner_protocol::TestResult;
@@ -62,6 +63,8 @@ pub(crate) struct Template {
     /// Exit code and signal of an earlier template of the run that was lost with its reports.
     pub(super) lost: Option<(i32, u32)>,
     pub(super) second_load: SecondLoad,
+    /// The suite's own limit of runners at once.
+    pub(super) runners_max: Option<NonZeroUsize>,
 }
 
 /// Outcome of the runners that load the suite themselves.
@@ -98,6 +101,8 @@ pub(crate) struct Runner {
     pub(super) id: u64,
     pub(super) run: u64,
     pub(super) run_id: String,
+    /// What its tests are told as their slot.
+    pub(super) number: usize,
     /// Time by which the runner must connect, on the monotonic clock; `None` if it has connected or its process is
     /// known.
     pub(super) expected_until_ms: Option<u64>,

@@ -23,7 +23,8 @@ impl Keeper {
             // No other runner has run the earlier tests.
             return None;
         }
-        let is_idle = |slot: &Slot| slot.is_free() || slot.runner.as_ref().is_some_and(Runner::is_free);
+        let may_grow = !self.is_at_limit(runner.run);
+        let is_idle = |slot: &Slot| (slot.is_free() && may_grow) || slot.runner.as_ref().is_some_and(Runner::is_free);
         // It would set up the fixtures of its session a second time.
         let has_torn_down = |other: &Runner| other.id != runner.id && other.keeps_process && other.told_drained;
         let helps =

@@ -142,7 +142,7 @@ impl Keeper {
 
     /// Returns true if so few tests wait that a slot may soon be without one.
     pub(super) fn is_near_the_end(&self, run: u64) -> bool {
-        self.runners.suites.waiting_of(run) <= 2 * self.slots.len()
+        self.runners.suites.waiting_of(run) <= 2 * self.runners_max(run)
     }
 
     /// Returns true if more tests for this busy runner would wait while another slot could run them.
@@ -156,7 +156,7 @@ impl Keeper {
     /// each of them gets one.
     fn can_be_replaced(&self, runner: &Runner, now: Now) -> bool {
         let Some(suite) = self.runners.suites.known.get(&runner.run) else { return false };
-        let is_rare = suite.runners <= QUICK_RENEWALS_PER_SLOT * self.slots.len()
+        let is_rare = suite.runners <= QUICK_RENEWALS_PER_SLOT * self.runners_max(runner.run)
             || runner.since_ms + SUITE_TURN_MS <= now.monotonic_ms;
         is_rare && !runner.keeps_process && !suite.one_runner
     }
@@ -298,7 +298,7 @@ impl Keeper {
     }
 
     fn takes_runner(&self, run: u64, now: Now, without_runner: bool) -> bool {
-        if self.makes_way_for_check(run) || self.runners.suites.is_paused(run) {
+        if self.makes_way_for_check(run) || self.runners.suites.is_paused(run) || self.is_at_limit(run) {
             return false;
         }
         let stands = self.stands(run, None, now);

@@ -39,13 +39,14 @@ impl Keeper {
         };
         match said {
             Some(RunnerMessage::Hello(_)) => {}
-            Some(RunnerMessage::Ready { fork, whole, why }) => {
+            Some(RunnerMessage::Ready { fork, whole, why, runners_max }) => {
                 let runners = match (whole, fork) {
                     (true, _) => Origin::Template,
                     (false, true) => Origin::Forked,
                     (false, false) => Origin::Spawned,
                 };
                 template.stage = Stage::Ready { runners };
+                template.runners_max = runners_max;
                 let run = template.context.told();
                 // Before the run is open, the client that lists the suite reports this instead.
                 if !why.is_empty() && run.run != 0 {

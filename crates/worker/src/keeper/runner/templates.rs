@@ -29,7 +29,7 @@ use crate::system::clock;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role<'a> {
     Template { collect_socket: &'a [u8] },
-    Runner { slot: usize, stdio: &'a Path },
+    Runner { slot: usize, number: usize, runners_max: usize, stdio: &'a Path },
 }
 
 /// Opens a file for the output of a process. Writes append, because other processes may write to it too.
@@ -67,6 +67,7 @@ impl Keeper {
             runners_exit_code: 0,
             lost: None,
             second_load: Default::default(),
+            runners_max: None,
         };
         let spec = run.runner.clone().unwrap_or_default();
         if !spec.programs.is_empty() {
@@ -159,7 +160,6 @@ impl Keeper {
         add("MUSTER_RUNNER_KEY", hub.key().as_bytes())?;
         add("MUSTER_RUNNER_ID", id.to_string().as_bytes())?;
         add("MUSTER_RUN_ID", run_id.as_bytes())?;
-        add("MUSTER_SLOTS", self.slots.len().to_string().as_bytes())?;
         add("MUSTER_COOKIE", self.cookie_of(id).as_bytes())?;
         let directory = self.runner_dir(run_id);
         std::fs::create_dir_all(&directory)?;
@@ -167,13 +167,15 @@ impl Keeper {
         match role {
             Role::Template { collect_socket } => {
                 add("MUSTER_RUNNER_ROLE", b"template")?;
+                add("MUSTER_SLOTS", self.slots.len().to_string().as_bytes())?;
                 if !collect_socket.is_empty() {
                     add("MUSTER_COLLECT_SOCKET", collect_socket)?;
                 }
             }
-            Role::Runner { slot, stdio } => {
+            Role::Runner { number, runners_max, stdio, .. } => {
                 add("MUSTER_RUNNER_ROLE", b"runner")?;
-                add("MUSTER_SLOT", slot.to_string().as_bytes())?;
+                add("MUSTER_SLOT", number.to_string().as_bytes())?;
+                add("MUSTER_SLOTS", runners_max.to_string().as_bytes())?;
                 add("MUSTER_RUNNER_STDIO", stdio.as_os_str().as_bytes())?;
             }
         }
