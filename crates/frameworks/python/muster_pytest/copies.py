@@ -26,7 +26,7 @@ _open, _close, _rename, _unlink, _listdir, _access = os.open, os.close, os.renam
 _getpid, _poll, _usage, _FileIO = os.getpid, select.poll, resource.getrusage, io.FileIO
 _stat, _kill, _clock = os.stat, os.kill, time.clock_gettime
 POLL_MS = 20
-PREFIX, MADE, STUCK = "fixture-", ".made", "stuck-"
+PREFIX, MADE, STUCK, SINGLE = "fixture-", ".made", "stuck-", "single-"
 
 
 def is_same_everywhere(fixture: pytest.FixtureDef[object], item: Any) -> bool:
@@ -91,7 +91,16 @@ class Copy:
             if not any(_access(f"/proc/{end}", os.F_OK) for end in self.others()) or self.has_been_made():
                 break
             _poll().poll(POLL_MS)
-        return self.has_been_made()
+        if not self.has_been_made():
+            return False
+        with contextlib.suppress(OSError):
+            _close(_open(f"{self.directory}/{SINGLE}{self.prefix}", os.O_WRONLY | os.O_CREAT, 0o600))
+        return True
+
+    def is_taken(self) -> bool:
+        """Whether a copy has failed beside one whose runner is alive. Finding that out again in each slot can take minutes."""
+        owners = (end.removesuffix(MADE) for end in self.others() if end.endswith(MADE))
+        return _access(f"{self.directory}/{SINGLE}{self.prefix}", os.F_OK) and any(_access(f"/proc/{pid}", os.F_OK) for pid in owners)
 
     def has_been_made(self) -> bool:
         return any(end.endswith(MADE) for end in self.others())

@@ -348,6 +348,10 @@ class Plugin:
         began, copy = _monotonic(), None
         if not self.whole and self.context.directory and copies.is_same_everywhere(fixturedef, runner.item):
             copy = copies.Copy(self.context.directory, fixturedef)
+            if runner.has_others and copy.is_taken():
+                copy.end(is_made=False)
+                runner.gave_way = True
+                pytest.fail(f"another slot has {copy.name}", pytrace=False)
         waiting = elsewhere.Waiting(copy) if runner.has_others and elsewhere.may_wait() else contextlib.nullcontext()
         with waiting, runner.ports.paused() if fixturedef.scope == "session" else contextlib.nullcontext():
             raised = (yield).excinfo
@@ -356,7 +360,7 @@ class Plugin:
         if copy is not None:
             copy.end(is_made=raised is None)
             runner.copies.append(copy)
-        if raised is not None and runner.has_others and runner.item is not None:
+        if raised is not None and runner.has_others:
             runner.gave_way |= elsewhere.is_skip_for_taken(raised[1]) or (copy is not None and copy.is_made_elsewhere())
 
     @pytest.hookimpl(tryfirst=True)

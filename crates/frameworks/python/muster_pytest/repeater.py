@@ -50,7 +50,7 @@ class Repeater:
         until = _monotonic() + limit_s
         self.watchdog.start(limit_s + limits.BEFORE_ONE_S, runner.words.descriptor)
         for (name, test), following in zip(before, [*(test for _, test in before[1:]), item]):
-            if _monotonic() > until:
+            if _monotonic() > until or runner.gave_way:
                 break
             if entry.get("timeout_ms"):
                 own_s = max(entry["timeout_ms"] / 1000, limits.BEFORE_LIMIT_S_MIN)

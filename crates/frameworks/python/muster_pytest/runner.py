@@ -198,6 +198,7 @@ class Runner:
             _exit(wire.BROKEN if self.token is not None else 0)
         except Exception:
             broken("the runner cannot go on")
+        self.has_others = False
         self.give_back()
         self.journal.keep_unrestored(self.unrestored.summary())
 
@@ -220,12 +221,12 @@ class Runner:
             self.checks.begin(entry)
         if self.has_siblings and self.context.directory:
             self.ports.start(self.config, self.context.directory, entry.get("timeout_ms", 0))
+        self.has_others, self.gave_way = bool(entry.get("others")), False
         if entry.get("in_order") and test is not None:
             self.run_before(entry, test)
             self.used = usage()
         self.token = entry["token"]
         self.connection.queue({"type": "start", "token": self.token})
-        self.has_others, self.gave_way = bool(entry.get("others")), False
         self.reports = []
         self.decision = None
         self.ending = self.undecided = self.attempt_failed = False
@@ -287,6 +288,9 @@ class Runner:
         return result, self.renderer.render([stand.report], "", entry.get("color"))
 
     def execute(self, entry, item):
+        if self.gave_way:
+            self.leave()
+            return {"outcome": "elsewhere"}, ""
         if self.checks.is_forgotten(entry):
             return self.checks.reminder(), ""
         note, has_exited = "", False

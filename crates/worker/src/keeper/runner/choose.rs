@@ -94,6 +94,9 @@ impl Keeper {
             }
             return Use::Moved;
         }
+        if self.queue[at].isolate && self.needs_one_runner(run) {
+            self.run_alone(run, self.queue[at].token);
+        }
         let start = &self.queue[at];
         match self.claimant(start) {
             _ if self.check_must_wait(start) || self.waits_for_its_turn(start, None) => Use::Waits,

@@ -89,7 +89,7 @@ impl Keeper {
     }
 
     /// Returns whether the check of a test shares its process with other files; `None` if the test is not in doubt.
-    fn shares_check(&self, start: &Start) -> Option<bool> {
+    pub(super) fn shares_check(&self, start: &Start) -> Option<bool> {
         self.runners.doubtful.get(&(run_of(start), start.token)).map(|check| check.shared)
     }
 

@@ -152,7 +152,7 @@ impl Keeper {
         let Some(first) = batch.first() else { return };
         let run = first.task.unwrap_or_default().run;
         let group = batch.last().map_or(0, |start| start.group);
-        let (whole, others) = (self.stays_whole(run, group), self.can_go_elsewhere(slot, run));
+        let (whole, others) = (self.stays_whole(run, group), self.can_go_elsewhere(first));
         let whole_groups: Vec<u32> =
             batch.iter().map(|start| if self.stays_whole(run, start.group) { start.group } else { 0 }).collect();
         // One process repeats the earlier tests for the whole batch.

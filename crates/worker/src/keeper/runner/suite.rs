@@ -60,7 +60,7 @@ impl Keeper {
     }
 
     /// Returns true if these needs ask for no special runner. A suite in one process has none.
-    fn is_ordinary(&self, run: u64, needs: Needs) -> bool {
+    pub(super) fn is_ordinary(&self, run: u64, needs: Needs) -> bool {
         needs == ORDINARY || (self.is_whole(run) && needs.gpus <= self.options.gpus.count())
     }
 
@@ -290,20 +290,15 @@ impl Keeper {
         false
     }
 
-    /// Returns true if another runner may be able to execute a test that this slot's runner cannot execute.
-    pub(super) fn can_go_elsewhere(&self, slot: usize, run: u64) -> bool {
-        let suite = self.runners.suites.known.get(&run);
-        let isolated = self.slots[slot].runner.as_ref().is_none_or(|runner| runner.isolated);
-        self.slots.len() > 1 && !isolated && !self.is_whole(run) && suite.is_some_and(|suite| !suite.one_runner)
-    }
-
     fn takes_runner(&self, run: u64, now: Now, without_runner: bool) -> bool {
         if self.makes_way_for_check(run) || self.runners.suites.is_paused(run) || self.is_at_limit(run) {
             return false;
         }
+        if self.needs_one_runner(run) {
+            return self.rivals(run) == 0;
+        }
         let stands = self.stands(run, None, now);
-        let one_runner = self.runners.suites.known.get(&run).is_some_and(|suite| suite.one_runner);
-        if stands.is_empty() || without_runner || one_runner {
+        if stands.is_empty() || without_runner {
             return stands.is_empty();
         }
         let Some(suite) = self.runners.suites.known.get(&run).filter(|_| !self.is_whole(run)) else { return false };

@@ -289,26 +289,8 @@ impl Keeper {
         }
     }
 
-    /// Handles a test that needs something that another runner holds and that can exist only once. From then on, that
-    /// runner executes the suite alone.
-    fn belongs_elsewhere(&mut self, slot: usize, now: Now, result: &TestResult) -> io::Result<()> {
-        let current = self.slots[slot].runner.as_mut().and_then(|runner| runner.take_current(result.token));
-        let Some(current) = current else {
-            let what = format!("a refusal of test {}, which is not in flight", result.token);
-            self.runner_is_confused(slot, now, &what);
-            return Ok(());
-        };
-        self.runners.suites.needs_one_runner(current.start.task.unwrap_or_default().run);
-        self.session_ended(slot, now)?;
-        self.stop_runner(slot, now);
-        if current.revoked {
-            self.runners.revoked.insert(result.token);
-        }
-        self.wait_again(vec![current.start])
-    }
-
     /// Takes back the tests that the runner got but has not started.
-    fn session_ended(&mut self, slot: usize, now: Now) -> io::Result<()> {
+    pub(super) fn session_ended(&mut self, slot: usize, now: Now) -> io::Result<()> {
         let Some(runner) = &mut self.slots[slot].runner else { return Ok(()) };
         runner.session_over_ms = Some(now.monotonic_ms);
         let unstarted = runner.fed.drain(..).collect();
@@ -316,7 +298,7 @@ impl Keeper {
     }
 
     /// Kills a runner that violates the protocol. Its tests in flight count as crashed.
-    fn runner_is_confused(&mut self, slot: usize, now: Now, what: &str) {
+    pub(super) fn runner_is_confused(&mut self, slot: usize, now: Now, what: &str) {
         complain(&format!("killed the runner of slot {slot}: it sent {what}"));
         self.slots[slot].attempt.iter_mut().for_each(|process| process.kill(StopCause::Unspecified, now.monotonic_ms));
     }
