@@ -84,10 +84,7 @@ def measure(name: str, at: Path, run: list[str], address: str) -> bool:
 
 def main() -> None:
     args = common.parse(common.parser(__doc__ or "", "cluster"), SUITES)
-    python, runs = args.work / "venv/bin/python", args.work / "runs"
-    if not python.exists():
-        suites.sh([sys.executable, "-m", "venv", str(args.work / "venv")], args.work)
-    suites.sh([str(python), "-m", "pip", "-q", "--disable-pip-version-check", "install", suites.PYTEST], args.work)
+    python, runs = suites.python_with(args.work, suites.PYTEST), args.work / "runs"
     shutil.rmtree(runs, ignore_errors=True)
     print(f"| suite | local | workers | local, with history | workers, with history | limit |\n|{'---|' * 6}")
     run = [args.muster, "run", "--python", str(python)]

@@ -61,6 +61,15 @@ def sh(argv: list[str], at: Path, env: dict[str, str] | None = None) -> str:
     return done.stdout
 
 
+def python_with(work: Path, *packages: str) -> Path:
+    """The interpreter of an environment below `work` that has these packages."""
+    python = work / "venv/bin/python"
+    if not python.exists():
+        sh([sys.executable, "-m", "venv", str(work / "venv")], work)
+    sh([str(python), "-m", "pip", "-q", "--disable-pip-version-check", "install", *packages], work)
+    return python
+
+
 class Prepared:
     """A suite that is ready to run, in `at`. The untouched source is kept beside it."""
 
