@@ -3,7 +3,7 @@
 
 use crate::pytest::python::Interpreter;
 use std::ffi::{OsStr, OsString};
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -115,7 +115,23 @@ pub enum InterpreterError {
 /// Returns an [`InterpreterError`], which names the interpreter and how to repair it.
 pub fn find(around: &Surroundings<'_>) -> Result<Interpreter, InterpreterError> {
     let (program, how) = choose(around)?;
-    known::read(around.known, &program, &how).map_or_else(|| ask(program, how, around.known), Ok)
+    let examine = |program: PathBuf, how: String| {
+        known::read(around.known, &program, &how).map_or_else(|| ask(program, how, around.known), Ok)
+    };
+    let found = examine(program, how);
+    let lacks_pytest = matches!(&found, Err(InterpreterError::NoPytest { how, .. }) if how == "PATH");
+    match lacks_pytest.then(|| of_pytest_command(around)).flatten() {
+        Some(program) => examine(program, "pytest in PATH".to_owned()),
+        None => found,
+    }
+}
+
+/// Returns the Python in the first line of the command `pytest`, which pipx or `uv tool` may have installed.
+fn of_pytest_command(around: &Surroundings<'_>) -> Option<PathBuf> {
+    let command = std::fs::File::open(in_path(around.path.as_deref(), OsStr::new("pytest"))?).ok()?;
+    let line = BufReader::new(command.take(INTERPRETER_OUTPUT_BYTES_MAX)).lines().next()?.ok()?;
+    let program = Path::new(line.strip_prefix("#!")?.split_whitespace().next()?);
+    (program.file_name()?.to_str()?.starts_with("python") && is_program(program)).then(|| program.to_owned())
 }
 
 /// Returns the absolute path of the program, and how it was found.
@@ -312,6 +328,17 @@ mod tests {
             (by_path.found.as_str(), by_path.python.as_str(), by_path.pytest.as_str()),
             ("PATH", "3.12.1", "9.2.0")
         );
+    }
+
+    #[test]
+    fn pytest_command_leads_to_its_python() {
+        let (bare, good) = (answers("3.12.1", ""), answers("3.12.1", "9.2.0"));
+        let project = Project::new(&[("bin/python3", &bare), ("bin/pytest", ""), ("pipx/python", &good)]);
+        assert!(matches!(project.find(None, None), Err(InterpreterError::NoPytest { .. })), "it is a shell script");
+        let python = project.0.path().join("pipx/python");
+        std::fs::write(project.0.path().join("bin/pytest"), format!("#!{}\n", python.display())).expect("written");
+        assert_eq!(project.find(None, None).expect("it is there").program, python);
+        assert!(project.find(Some("python3"), None).is_err());
     }
 
     #[test]
