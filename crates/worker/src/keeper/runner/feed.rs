@@ -372,7 +372,8 @@ impl Keeper {
     pub(super) fn runner_died_idle(&mut self, run_id: &str, why: &str) {
         if let Some(template) = self.runners.templates.get_mut(run_id) {
             template.deaths += 1;
-            if template.deaths > RUNNER_DEATHS_IDLE_MAX {
+            // One cause may end the runners of all slots at once.
+            if template.deaths > RUNNER_DEATHS_IDLE_MAX.max(self.options.slots + 1) {
                 template.stage = Stage::Failed { why: format!("its runners end before they run a test: {why}") };
             }
         }
