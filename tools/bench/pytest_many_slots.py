@@ -76,7 +76,7 @@ def measure(name: str, python: Path, args: argparse.Namespace) -> bool:
     xdist = [str(python), "-m", "pytest", f"-n{args.slots}", f"--junitxml={report}", "--dist"]
     muster = [args.muster, "run", "--python", str(python), f"--slots={args.slots}", f"--junit={report}"]
     spans, found = [], []
-    for argv in ([*xdist, "load"], [*xdist, "worksteal"], muster, muster):
+    for argv in ([*xdist, "load"], [*xdist, "worksteal"], muster, muster, [*muster, "--independent", f"--data-dir={home / 'own'}"]):
         common.timed(argv, at, env)
         noted = [*map(float, times.read_text().split())]
         spans.append(max(noted) - min(noted))
@@ -95,7 +95,7 @@ def main() -> None:
     options.add_argument("--slots", type=int, default=16)
     args = common.parse(options, SUITES)
     python = suites.python_with(args.work, suites.PYTEST, suites.XDIST)
-    print(f"| suite | xdist load | xdist worksteal | muster | muster, with history | limit |\n|{'---|' * 6}")
+    print(f"| suite | xdist load | xdist worksteal | muster | muster, with history | muster --independent | limit |\n|{'---|' * 7}")
     kept = [measure(name, python, args) for name in args.suites]
     sys.exit(0 if all(kept) else 1)
 

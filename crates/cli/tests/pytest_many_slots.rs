@@ -41,3 +41,57 @@ fn every_slot_gives_way_to_the_only_server() {
         done.exits(code).says(counts).does_not_say("in use").does_not_say("another order");
     }
 }
+
+/// The first test ends only once the last one has begun.
+const MEETING_CLASS: &str = "\
+import os, time, pytest
+class TestSteps:
+    @pytest.mark.parametrize('n', range(COUNT))
+    def test_step(self, n):
+        os.mkdir(str(n))
+        while n == 0 and not os.path.isdir(str(COUNT - 1)): time.sleep(0.01)
+";
+
+#[test]
+fn classes_are_divided_if_the_user_allows_it() {
+    for (count, options) in [("3", &["--slots=3", "--independent"][..]), ("11", &["--", "-n3"])] {
+        let Some(suite) = Suite::new(&[("test_a.py", &MEETING_CLASS.replace("COUNT", count))]) else { return };
+        suite.muster(options).exits(0).says(&format!("{count} passed"));
+    }
+}
+
+#[test]
+fn independent_tests_run_once_and_marks_still_count() {
+    let tests = "\
+import os, pytest
+@pytest.mark.parametrize('n', range(30))
+def test_step(n):
+    with open(__name__, 'a') as file: file.write(f'{os.getpid()}\\n')
+    assert n % 10 != 9
+";
+    let marked = format!("{tests}pytestmark = pytest.mark.xdist_group('database')");
+    let Some(suite) = Suite::new(&[("test_a.py", tests), ("test_b.py", &marked)]) else { return };
+    suite.muster(&["--slots=4", "--independent", "--run-id=r"]).exits(1).says("54 passed + 6 failed");
+    let [free, marked] = ["test_a", "test_b"].map(|name| suite.sandbox.lines(name));
+    assert_eq!((free.len(), &marked), (30, &vec![marked[0].clone(); 30]));
+    assert!(suite.muster(&["--run-id=r"]).stderr.contains("--independent: now false"));
+}
+
+#[test]
+fn many_failed_loads_leave_the_first_runner_its_tests() {
+    // The others fail while the first test runs.
+    let conftest = "\
+import glob, os, time, pytest
+if os.getenv('PYTEST_XDIST_WORKER', 'gw0') != 'gw0':
+    while not os.path.exists('begun'): time.sleep(0.01)
+    os.mkdir(f'{os.getpid()}.pid')
+    raise LookupError('no database')
+@pytest.fixture(autouse=True)
+def others_have_failed():
+    open('begun', 'w').close()
+    while sum(not os.path.exists(f'/proc/{name[:-4]}') for name in glob.glob('*.pid')) < 5: time.sleep(0.01)
+";
+    let tests = "import pytest\n@pytest.mark.parametrize('n', range(40))\ndef test_step(n): pass";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots=6"]).exits(0).says("40 selected = 40 passed");
+}

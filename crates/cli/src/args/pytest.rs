@@ -23,6 +23,9 @@ pub(crate) struct PytestArgs {
     /// Groups of tests that run in order in the same process.
     #[arg(long, help_heading = HEADING, value_name = "WHAT", default_value = "auto", conflicts_with_all = ["cmds", "each"])]
     pub(crate) group_by: GroupByChoice,
+    /// No test depends on another: divide classes, and do not check failures in pytest's order
+    #[arg(long, help_heading = HEADING, conflicts_with_all = ["cmds", "each"])]
+    pub(crate) independent: bool,
     /// Load the suite in each process, instead of forking processes from one that has loaded it
     #[arg(long, help_heading = HEADING, conflicts_with_all = ["cmds", "each"])]
     pub(crate) no_fork: bool,

@@ -55,7 +55,8 @@ pub(super) fn choose(args: &RunArgs, place: &ProjectDir) -> Result<(Chosen, Opti
         let own = Framework::named(name);
         if own != Some(Framework::Pytest) && is_for_pytest(args) {
             return Err(Failure::usage(format!(
-                "-k, -m, --python, --no-fork and --group-by are for pytest, not for --framework {name}; put its own test selection after --"
+                "-k, -m, --python, --no-fork, --independent and --group-by are for pytest, not for --framework {name}; \
+                 put its own test selection after --"
             )));
         }
         return match own {
@@ -87,7 +88,11 @@ pub(super) fn choose(args: &RunArgs, place: &ProjectDir) -> Result<(Chosen, Opti
 fn is_for_pytest(args: &RunArgs) -> bool {
     let pytest = &args.pytest;
     let filtered = pytest.keywords.is_some() || pytest.marks.is_some();
-    filtered || pytest.python.is_some() || pytest.no_fork || pytest.group_by != GroupByChoice::Auto
+    filtered
+        || pytest.python.is_some()
+        || pytest.no_fork
+        || pytest.independent
+        || pytest.group_by != GroupByChoice::Auto
 }
 
 fn find_cargo(args: &RunArgs, place: &ProjectDir) -> Result<Found, Vec<String>> {

@@ -238,6 +238,9 @@ pub(crate) fn option_differences(asked: &RunOptions, held: &RunOptions) -> Vec<S
         if words.is_empty() { "none".to_owned() } else { words.join(" ") }
     };
     let forks = |options: &RunOptions| options.runner.as_ref().is_some_and(|spec| spec.fork).to_string();
+    let independent = |options: &RunOptions| {
+        options.runner.as_ref().is_some_and(muster_frameworks::pytest::is_independent).to_string()
+    };
     let confirms = |options: &RunOptions| match options.confirm_failures() {
         ConfirmFailures::Auto => "auto",
         ConfirmFailures::Off | ConfirmFailures::Unspecified => "off",
@@ -262,6 +265,7 @@ pub(crate) fn option_differences(asked: &RunOptions, held: &RunOptions) -> Vec<S
         ("framework", runner(asked), runner(held)),
         ("--collect", collect(asked), collect(held)),
         ("forked", forks(asked), forks(held)),
+        ("--independent", independent(asked), independent(held)),
         ("groups pinned", asked.groups_pinned.to_string(), held.groups_pinned.to_string()),
         ("--retries", asked.retries.to_string(), held.retries.to_string()),
         ("--crash-retries", asked.crash_retries.to_string(), held.crash_retries.to_string()),

@@ -61,6 +61,7 @@ run: tests may have changed either.
     sample.py       ... and which of them run again if they are slow
     traces.py       ... such as those that have prepared something
     unrestored.py   tests that leave the working directory, the clock or the like changed
+    bottlenecks.py  groups and checks that keep other slots idle
     following.py    the next test, while it is not known
     setups.py       whether a new process can replace a runner
     added.py        tests that plugins add while others run

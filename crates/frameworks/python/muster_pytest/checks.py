@@ -8,10 +8,11 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import journal, limits, reordered
+from muster_pytest.bottlenecks import Times
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
 from muster_pytest.repairs import Repairs
-from muster_pytest.sequence import Sequence
+from muster_pytest.sequence import AnySequence, Sequence
 from muster_pytest.traces import Traces
 
 if TYPE_CHECKING:
@@ -28,12 +29,13 @@ UNFINISHED = {"outcome": "failed", "message": "it failed once, and its check was
 class Checks:
     def __init__(self, config: pytest.Config, context: Context, tests: dict[str, pytest.Item], kept: journal.Journal) -> None:
         self.config, self.context, self.tests, self.journal = config, context, tests, kept
-        self.sequence = Sequence(tests, context.only_worker, context.slots)
+        self.sequence = (AnySequence if context.independent else Sequence)(tests, context.only_worker, context.slots)
         self.confirmed = reordered.remembered(config, reordered.CONFIRMED)
         self.overwrites = Overwrites(context.directory)
         self.has_begun = False
         # How long this process and its session fixtures took to start.
         self.start_s = 0.0
+        self.times = Times()
         self.traces = Traces()
         self.repairs = Repairs(config, context.directory)
         # The last test has passed its check, but its first failure counts.
@@ -96,6 +98,7 @@ class Checks:
 
     def note_end(self, entry: Entry, result: Result, seconds: float, start_s: float) -> None:
         self.sequence.took(entry["item"], seconds)
+        self.times.note(entry["item"], entry.get("whole_group", 0), seconds)
         self.start_s = start_s
         if self.traces.are_left(start_s, has_failed=result["outcome"] == "failed"):
             self.sequence.board.traces[self.sequence.last] = 1

@@ -24,6 +24,7 @@ PRIVATE = (
     "MUSTER_COLLECT_SOCKET",
     "MUSTER_ONE_PROCESS",
     "MUSTER_NO_FORK",
+    "MUSTER_INDEPENDENT",
     "MUSTER_TEST_MS",
     "MUSTER_LIST_SHAPE",
     "MUSTER_BUNDLE",
@@ -67,6 +68,8 @@ class Context:
         self.one_slot = given.get("MUSTER_SLOTS") == "1" and self.only_worker
         self.alone = self.one_slot or bool(given.get("MUSTER_ONE_PROCESS"))
         self.no_fork = bool(given.get("MUSTER_NO_FORK"))
+        # The user says that no test depends on another.
+        self.independent = bool(given.get("MUSTER_INDEPENDENT"))
         # How long all tests took together in the last run; 0 if that is not known.
         self.test_s = int(given.get("MUSTER_TEST_MS") or 0) / 1000
         self.list_shape = given.get("MUSTER_LIST_SHAPE", "")

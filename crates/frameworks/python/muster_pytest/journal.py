@@ -173,9 +173,9 @@ class Journal:
     def keep_unchecked(self, nodeid: str) -> None:
         self.append({"unchecked": nodeid})
 
-    def keep_unrestored(self, summary: object) -> None:
+    def keep_summaries(self, unrestored: object, times: object) -> None:
         if self.size:
-            self.append({"unrestored": summary})
+            self.append({"unrestored": unrestored, "times": times})
 
     def keep_good_exit(self) -> None:
         self.append({"exited_well": True})

@@ -1,6 +1,7 @@
 """The list of tests, as the template or a collecting process sends it."""
 
 import platform
+from collections import Counter
 from types import FunctionType
 
 import pytest
@@ -63,14 +64,23 @@ class Listing:
             name = f"{nodeid} #{number}"
         self.tests[name] = test
 
-    def groups(self) -> dict[pytest.Item, str]:
+    def items(self) -> list[pytest.Item]:
+        return [test for test in self.tests.values() if not isinstance(test, Stand)]
+
+    def groups(self, independent: bool) -> dict[pytest.Item, str]:
         found = (reordered.remembered(self.config, key) for key in (reordered.FILES, reordered.BEHIND_ALL))
-        ordered, shared = order.groups([test for test in self.tests.values() if not isinstance(test, Stand)], *found)
+        ordered, shared = order.groups(self.items(), *found, reads_code=not independent)
         self.config.stash[inputs.KEY] = inputs.of(shared, [*self.tests.values()])
         return ordered | self.scheduled
 
-    def rows(self, whole: bool):
-        known, files, ordered = scopes.Scopes(), {}, {} if whole else self.groups()
+    def can_divide(self, name: str) -> bool:
+        """Whether --independent would divide the group of this test."""
+        test = self.tests.get(name)
+        return isinstance(test, pytest.Item) and not scopes.group(test) and test not in self.groups(independent=True)
+
+    def rows(self, whole: bool, independent: bool, divides_classes: bool):
+        known, files, ordered = scopes.Scopes(), {}, {} if whole else self.groups(independent)
+        sizes = Counter(map(scopes.class_name, self.items()) if divides_classes else ())
         for name, test in self.tests.items():
             if isinstance(test, Stand):
                 row = {"item": name, "file": test.file, "line": test.line, "scope": "function", "class": "", "mark": ""}
@@ -79,6 +89,8 @@ class Listing:
                 path, line = self.place(test, files)
                 row = {"item": name, "file": path, "line": line, "scope": known.widest(test)}
                 row["class"], row["mark"], row["skipped"] = scopes.class_name(test), ordered.get(test) or scopes.group(test), ""
+                if row["class"] and (independent or sizes[row["class"]] > limits.WHOLE_CLASS_TESTS_MAX):
+                    row["divisible"] = True
             yield row
 
     def place(self, test: pytest.Item, files: dict[str, str]) -> tuple[str, int]:

@@ -49,7 +49,12 @@ class Wishes:
         self.processes: int | str | None = None
         self.auto: process_limit.Limit | None = None
         self.maxprocesses: process_limit.Limit | None = None
+        self.has_scheduler = False
         self.end_can_fail = False
+
+    def divides_classes(self) -> bool:
+        """Whether pytest-xdist would."""
+        return bool(self.processes) and self.dist in ("", "load", "worksteal") and not self.has_scheduler
 
     def ignore(self, text):
         if text not in self.ignored:

@@ -23,7 +23,9 @@ NAMING = ("before", "after", "on", "depends")
 SESSION = "order"
 
 
-def groups(items: list[pytest.Item], whole_files: set[str], behind_all: set[str]) -> tuple[dict[pytest.Item, str], list[Shared]]:
+def groups(
+    items: list[pytest.Item], whole_files: set[str], behind_all: set[str], *, reads_code: bool
+) -> tuple[dict[pytest.Item, str], list[Shared]]:
     """The group of each test that has one, and the files that tests of a group share.
 
     A mark speaks for all tests of its file: those without one may build on it."""
@@ -36,7 +38,7 @@ def groups(items: list[pytest.Item], whole_files: set[str], behind_all: set[str]
         found.look_at(item)
     found.join()
     # Who marks groups has thought about several processes, and such a mark must not be replaced.
-    coupled = Coupled({item: file for item in items if (file := file_of(item)) not in found.marked})
+    coupled = Coupled({item: file for item in items if reads_code and (file := file_of(item)) not in found.marked})
     found.files = {file: file for file in coupled.alone} | found.files | dict.fromkeys(coupled.joined, SESSION)
     join_sets(found.files, coupled.sets)
     if not (found.files or found.classes):

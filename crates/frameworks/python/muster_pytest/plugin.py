@@ -10,7 +10,7 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import guards, junit, scheduler
+from muster_pytest import bottlenecks, guards, junit, scheduler
 from muster_pytest.ahead import Helpers
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.replay import journals
@@ -283,7 +283,7 @@ class Plugin:
         tests = 0
         if not failed:
             tests = len(listing.tests)
-            listener.send_rows(listing.rows(self.whole))
+            listener.send_rows(listing.rows(self.whole, self.context.independent, self.wishes.divides_classes()))
         problems = list(listing.problems()) if failed else []
         for problem in problems:
             listener.send(problem)
@@ -312,6 +312,9 @@ class Plugin:
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
         self.template.finished = self.loops.reports if looped else None
         runner = self.template.serve(why, self.whole, self.watch.opened)
+        if runner is None and self.context.only_worker and not self.context.independent:
+            times = [record["times"] for record in self.template.found if "times" in record]
+            bottlenecks.tell(times, self.context.slots, self.listing.can_divide)
         if isinstance(runner, WholeSession) and not self.whole:
             # No other process could load the suite.
             self.whole, session.config.option.dist = True, "no"

@@ -47,10 +47,10 @@ class Repeater:
     def repeat(self, entry: Entry, before: list[tuple[str, pytest.Item]], item: pytest.Item) -> None:
         """Leaves out the rest if that takes too long."""
         runner, limit_s = self.runner, self.runner.checks.seconds_before(entry)
-        until = _monotonic() + limit_s
+        began = _monotonic()
         self.watchdog.start(limit_s + limits.BEFORE_ONE_S, runner.words.descriptor)
         for (name, test), following in zip(before, [*(test for _, test in before[1:]), item]):
-            if _monotonic() > until or runner.gave_way:
+            if _monotonic() > began + limit_s or runner.gave_way:
                 break
             if entry.get("timeout_ms"):
                 own_s = max(entry["timeout_ms"] / 1000, limits.BEFORE_LIMIT_S_MIN)
@@ -62,4 +62,5 @@ class Repeater:
             except runner.endings as ending:
                 runner.cut_short(test, ending)
             runner.checks.sequence.restore(name, seconds)
+        runner.checks.times.repeated_s += _monotonic() - began
         self.watchdog.stop()

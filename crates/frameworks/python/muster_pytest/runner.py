@@ -200,7 +200,7 @@ class Runner:
             broken("the runner cannot go on")
         self.has_others = False
         self.give_back()
-        self.journal.keep_unrestored(self.unrestored.summary())
+        self.journal.keep_summaries(self.unrestored.summary(), self.checks.times.summary())
 
     def next_given(self):
         """Whether there is a test to run; waits for one."""
@@ -259,7 +259,7 @@ class Runner:
         result["sys_us"] = max(0, int((ended[1] - began[1]) * 1_000_000))
         result["memory_peak_kib"] = ended[2] >> _peak_shift
         result["output_bytes"] = size
-        if self.setups.keep_process():
+        if self.setups.keep_process() or self.context.independent:
             result["keep_process"] = True
         if lost:
             result["output_lost"] = True

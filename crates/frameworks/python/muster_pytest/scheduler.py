@@ -27,6 +27,7 @@ def groups(session: pytest.Session, wishes: options.Wishes) -> dict[pytest.Item,
     if not (wishes.processes and options.has_xdist(config) and config.hook.pytest_xdist_make_scheduler.get_hookimpls()):
         return {}
     scheduler = make(config, wishes)
+    wishes.has_scheduler = scheduler is not None
     scope_of = getattr(scheduler, "_split_scope", None)
     if scope_of is None:
         if scheduler is not None:

@@ -156,3 +156,21 @@ class Sequence:
                 return {"doubtful": True, "shares_check": True} if is_sampled else {}
             self.doubted[file] = repeats_all or is_sampled or len(self.doubted) >= limits.DOUBTED_FILES_MAX
         return {"doubtful": True, "shares_check": self.doubted[file] or is_sampled, "collided": collided}
+
+
+class AnySequence(Sequence):
+    """For tests that do not depend on each other. Only collisions are checked, and only a group that stays whole is repeated."""
+
+    def is_in_order(self) -> bool:
+        return True
+
+    def can_repeat_all(self, name: str, estimate: bool = False) -> bool:
+        return False
+
+    def repeated(self, begin: int, name: str, other_files: Iterable[str] = (), wide: bool = False) -> list[str]:
+        groups = self.board.groups
+        own = groups[self.positions[name]]
+        return [each for each in super().repeated(begin, name) if groups[self.positions[each]] == own] if own else []
+
+    def doubt(self, name: str, is_known: bool, collided: bool, start_s: float) -> dict[str, bool]:
+        return {"doubtful": True, "shares_check": True, "collided": True} if collided and not is_known else {}

@@ -32,7 +32,7 @@ class NoJournal:
     def keep(self, item: pytest.Item, reports: list[pytest.TestReport]) -> None:
         pass
 
-    def keep_unrestored(self, summary: object) -> None:
+    def keep_summaries(self, unrestored: object, times: object) -> None:
         pass
 
     def keep_stop(self, should_fail: object, should_stop: object) -> None:

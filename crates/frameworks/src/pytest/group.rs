@@ -82,8 +82,8 @@ enum Key<'a> {
 
 impl Key<'_> {
     /// Returns true if the tests may build on each other. They then stay in one process, in their order.
-    fn stays_whole(&self) -> bool {
-        matches!(self, Self::Mark(_) | Self::Class(..) | Self::Suite)
+    fn stays_whole(&self, item: &Item) -> bool {
+        matches!(self, Self::Mark(_) | Self::Suite) || (matches!(self, Self::Class(..)) && !item.divisible)
     }
 }
 
@@ -98,7 +98,8 @@ pub fn groups(items: &[Item], by: GroupBy) -> Vec<u32> {
             continue;
         };
         let next = u32::try_from(numbers.len() + 1).unwrap_or(WHOLE_GROUP_MIN - 1);
-        let above = if matches!(by, GroupBy::Auto | GroupBy::Suite) && key.stays_whole() { WHOLE_GROUP_MIN } else { 0 };
+        let above =
+            if matches!(by, GroupBy::Auto | GroupBy::Suite) && key.stays_whole(item) { WHOLE_GROUP_MIN } else { 0 };
         groups.push(*numbers.entry(key).or_insert(above + next));
     }
     groups

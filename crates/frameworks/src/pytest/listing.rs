@@ -136,6 +136,8 @@ pub struct Item {
     /// Name that identifies the test's class; empty if it has none.
     #[serde(deserialize_with = "or_default")]
     pub class: String,
+    /// True if the user has allowed to divide that class.
+    pub divisible: bool,
     /// Name of the group with which the test is marked.
     #[serde(deserialize_with = "or_default")]
     pub mark: String,

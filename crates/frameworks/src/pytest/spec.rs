@@ -26,6 +26,8 @@ const ONE_PROCESS: &str = "MUSTER_ONE_PROCESS";
 const NO_FORK: &str = "MUSTER_NO_FORK";
 /// Variable for [`expect_default_slots`].
 const DEFAULT_SLOTS: &str = "MUSTER_DEFAULT_SLOTS";
+/// Variable for [`Suite::independent`].
+const INDEPENDENT: &str = "MUSTER_INDEPENDENT";
 /// Variable for [`expect_shape`].
 const LIST_SHAPE: &str = "MUSTER_LIST_SHAPE";
 
@@ -44,6 +46,8 @@ pub struct Suite {
     pub hash_seed: bool,
     /// True if only the worker on this machine receives the tests.
     pub here: bool,
+    /// True if the user says that no test depends on another.
+    pub independent: bool,
     /// Number of failures after which the session ends by itself; 0 means that pytest's own options decide. `None` if
     /// failed tests may be retried or quarantined.
     pub failures_max: Option<u32>,
@@ -72,6 +76,9 @@ pub fn runner_spec(python: &Path, suite: &Suite, fork: bool) -> RunnerSpec {
     if let Some(most) = suite.failures_max {
         add(FAILURES_MAX, most.to_string());
     }
+    if suite.independent {
+        add(INDEPENDENT, "1".to_owned());
+    }
     if !fork {
         add(NO_FORK, "1".to_owned());
     }
@@ -97,6 +104,11 @@ pub fn expect_default_slots(spec: &mut RunnerSpec, is_default: bool) {
 /// Returns what [`expect_default_slots`] has noted.
 pub fn has_default_slots(spec: &RunnerSpec) -> bool {
     spec.env.iter().any(|variable| variable.key == DEFAULT_SLOTS)
+}
+
+/// Returns [`Suite::independent`].
+pub fn is_independent(spec: &RunnerSpec) -> bool {
+    spec.env.iter().any(|variable| variable.key == INDEPENDENT)
 }
 
 /// Lets workers find a test by its position, if their own list has this shape. An empty shape forbids that.

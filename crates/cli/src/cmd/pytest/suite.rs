@@ -48,6 +48,7 @@ pub(super) fn find(args: &RunArgs, place: &ProjectDir) -> Result<Found, Failure>
         arguments: args.command.clone(),
         hash_seed: std::env::var_os("PYTHONHASHSEED").is_some(),
         here,
+        independent: args.pytest.independent,
         failures_max: all_count.then(|| selection::failures_max(policy.fail_fast, policy.max_fail)),
     };
     let mut spec = pytest::runner_spec(&program, &suite, !args.pytest.no_fork);
