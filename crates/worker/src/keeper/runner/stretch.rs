@@ -6,7 +6,7 @@
 //! share begins a part. Going back in the list costs a new process, so parts that lie ahead are preferred.
 
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Unbounded};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::Start;
@@ -92,28 +92,24 @@ fn taking_over(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> O
     let parts = 2 + others.iter().filter(|other| other.at.is_none()).count() as u64;
     let cut = |gap: Gap<'_>| gap.cut(pace, parts, parts == 2 && gap.owner.is_some_and(|owner| owner.at == last));
     let worth = |us: u64, from: u64| if Some(from) > own.at { us * STRETCH_AHEAD_FACTOR } else { us };
-    let cuts = gaps(waiting, others).into_iter().filter_map(cut);
+    let cuts = gaps(waiting, others, pace).into_iter().filter_map(cut);
     cuts.max_by_key(|(us, from)| (worth(*us, *from), u64::MAX - from)).map(|(_, from)| from)
 }
 
-fn gaps<'a>(waiting: &'a Waiting, others: &[Stand]) -> Vec<Gap<'a>> {
+/// Leaves out the rest of a group that stays with its runner. Idle slots ask after every test, so walking through it would
+/// take quadratic time.
+fn gaps<'a>(waiting: &'a Waiting, others: &[Stand], pace: Pace) -> Vec<Gap<'a>> {
     let mut stands: Vec<Stand> = others.iter().filter(|other| other.at.is_some()).copied().collect();
     stands.sort_by_key(|stand| stand.at);
-    let mut gaps: Vec<Gap<'a>> = Vec::new();
-    let mut owner = None;
-    let mut ahead = stands.into_iter().peekable();
-    for (index, start) in waiting {
-        let mut begins = gaps.is_empty();
-        while let Some(stand) = ahead.next_if(|stand| stand.at < Some(*index)) {
-            (owner, begins) = (Some(stand), true);
-        }
-        if begins {
-            gaps.push(Gap { owner, tests: Vec::new() });
-        }
-        let last = gaps.last_mut().expect("one was pushed for the first test");
-        last.tests.push((*index, start));
-    }
-    gaps
+    let owners = std::iter::once(None).chain(stands.iter().copied().map(Some));
+    let ends = stands.iter().filter_map(|stand| stand.at).map(Included).chain([Unbounded]);
+    let gap = |(owner, end): (Option<Stand>, _)| {
+        let tests = waiting.range((owner.and_then(|owner| owner.at).map_or(Unbounded, Excluded), end));
+        let edges = [tests.clone().next()?.1, tests.clone().next_back()?.1];
+        let stays = owner.is_some_and(|owner| edges.iter().all(|start| pace.together(owner.group, start.group)));
+        (!stays).then(|| Gap { owner, tests: tests.map(|(index, start)| (*index, start)).collect() })
+    };
+    owners.zip(ends).filter_map(gap).collect()
 }
 
 impl Gap<'_> {
@@ -162,7 +158,9 @@ pub(super) fn index_of(start: &Start) -> u32 {
 
 /// Returns the part of a test's name that identifies its file.
 pub(super) fn file_of(start: &Start) -> &str {
-    start.item.split_once("::").map_or(&start.item, |(file, _)| file)
+    // Quicker than a search for a string, which has to be prepared each time.
+    let end = start.item.as_bytes().windows(2).position(|pair| pair == b"::");
+    &start.item[..end.unwrap_or(start.item.len())]
 }
 
 /// Returns the tests from that position on that are handed over at once. They are few, so that the rest can still be
