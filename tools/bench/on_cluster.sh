@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs a command of muster on a new cluster on loopback, whose workers have one slot each.
+# Runs a command of muster on a new cluster on loopback, whose workers have SLOTS slots each, or one.
 #
-#     [HIDDEN=DIR [SHOWN=DIR]] tools/bench/on_cluster.sh DIR WORKERS MUSTER ARGUMENT...
+#     [SLOTS=N] [HIDDEN=DIR [SHOWN=DIR]] tools/bench/on_cluster.sh DIR WORKERS MUSTER ARGUMENT...
 #
 # For the cluster, HIDDEN is empty, as on another machine, except for SHOWN inside it. This needs root.
 set -euo pipefail
@@ -23,6 +23,6 @@ if [ -n "${HIDDEN:-}" ]; then
     apart=(env -C / dir="$dir" unshare --mount bash -ec "$(declare -f hide); hide; exec \"\$@\"" -)
 fi
 trap '"$muster" cluster down --dir "$dir" >/dev/null' EXIT
-up=$("${apart[@]}" "$muster" cluster up --dir "$dir" --coordinators 1 --workers "$workers" --slots 1 --output json)
+up=$("${apart[@]}" "$muster" cluster up --dir "$dir" --coordinators 1 --workers "$workers" --slots "${SLOTS:-1}" --output json)
 address=$(sed -n 's/.*"cluster":"\([^"]*\)".*/\1/p' <<<"$up")
 "$muster" --cluster "${address:?the cluster has no address}" "$@"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Mixes habits of real suites at random, and compares muster's results on many slots with those of plain pytest.
 
-    tools/bench/pytest_habits.py [--muster PATH] [--first 0] [--seeds 30] [--work DIR] [HABIT ...]
+    tools/bench/pytest_habits.py [--muster PATH] [--cluster] [--first 0] [--seeds 30] [--work DIR] [HABIT ...]
 
 The habits are in habits.toml: fixed ports, a shared database, tests that need their order. A seed chooses the suite, the slots
 and the options, but not the timing. Exits with 1 if a result differs or a run hangs; that suite stays in the work directory.
@@ -41,8 +41,13 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
     at, report = home / "project", home / "report.xml"
     shutil.rmtree(home, ignore_errors=True)
     habits = chance.sample(args.suites, min(len(args.suites), chance.randint(2, 5)))
+    if "crash" in habits:
+        # These would stay behind, and pytest has no such crash.
+        habits = [habit for habit in habits if habit not in ("container", "module_directory")]
     write(at, habits, chance)
-    options = [f"--slots={chance.choice(SLOTS)}", *chance.choice(OPTIONS).split()]
+    slots, options = chance.choice(SLOTS), chance.choice(OPTIONS).split()
+    on_worker = ["env", f"SLOTS={slots}", str(suites.ON_CLUSTER), str(home / "cluster"), "1", args.muster, "run"]
+    run = on_worker if args.cluster else [args.muster, "run", f"--slots={slots}"]
     env = common.without("PYTEST_", "PYTHON")
     env |= {"XDG_STATE_HOME": str(home / "state"), "FIRST_PORT": str(FIRST_PORT), "DATABASE": str(home / "users.db")}
     plain = measured.run([str(python), "-m", "pytest", f"--junitxml={report}"], at, env, home / "pytest.log", LIMIT_S)
@@ -50,14 +55,14 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
     wrong = [] if expected else ["pytest has no results"]
     for name in ("first", "second"):
         report.unlink(missing_ok=True)
-        argv = [args.muster, "run", "--python", str(python), f"--junit={report}", *options]
+        argv = [*run, "--python", str(python), f"--junit={report}", *options]
         ended = measured.run(argv, at, env, home / f"{name}.log", LIMIT_S)
         times.append(ended.wall_s)
         differences = results.differences((expected, expected), results.of_junit(report))
         if differences or ended.code != plain.code:
             wrong.append(f"{name} run: exit code {ended.code}, {len(differences)} other results {[*differences.items()][:1]}")
     shown = " | ".join(f"{seconds:.1f}" for seconds in times)
-    print(f"| {seed} | {' '.join(habits)} | {' '.join(options)} | {shown} | {'; '.join(wrong) or 'same'} |", flush=True)
+    print(f"| {seed} | {' '.join(habits)} | {slots} | {' '.join(options)} | {shown} | {'; '.join(wrong) or 'same'} |", flush=True)
     if not wrong:
         shutil.rmtree(home)
     return not wrong
@@ -65,11 +70,12 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
 
 def main() -> None:
     options = common.parser(__doc__ or "", "habits")
+    options.add_argument("--cluster", action="store_true", help="muster runs on one worker on loopback")
     options.add_argument("--first", type=int, default=0, help="the first seed")
     options.add_argument("--seeds", type=int, default=30)
     args = common.parse(options, PARTS["modules"])
     python = suites.python_with(args.work, suites.PYTEST)
-    print(f"| seed | habits | options | pytest, s | muster | with history | results |\n|{'---|' * 7}")
+    print(f"| seed | habits | slots | options | pytest, s | muster | with history | results |\n|{'---|' * 8}")
     same = [compare(seed, python, args) for seed in range(args.first, args.first + args.seeds)]
     print(f"\n{sum(same)} of {len(same)} suites are the same")
     sys.exit(0 if all(same) else 1)
