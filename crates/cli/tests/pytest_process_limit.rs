@@ -65,7 +65,7 @@ fn n_counts_unless_slots_are_given() {
     let many = std::thread::available_parallelism().map_or(1, usize::from) + 1;
     for (wanted, option, expected) in [(2, "--retries=0", 2), (many, "--retries=0", many), (2, "--slots=3", 3)] {
         let Some(suite) = suite("") else { return };
-        suite.sandbox.write("pytest.ini", &format!("[pytest]\naddopts = -n {wanted}"));
+        suite.sandbox.write("pytest.ini", format!("[pytest]\naddopts = -n {wanted}"));
         let says_so = suite.muster(&[option]).exits(1).stdout.contains("-n 2 is ignored");
         assert_eq!(says_so, wanted != expected);
         suite.sandbox.run(if says_so { "rerun last --slots=3" } else { "rerun last" }).exits(1);

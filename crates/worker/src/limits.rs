@@ -143,7 +143,7 @@ pub(crate) const STRETCH_CUT_US: u64 = 5_000;
 pub(crate) const RUNNER_STOP_MS_MAX: u64 = 300_000;
 /// Maximum time that a template may take for the end of its framework.
 pub(crate) const TEMPLATE_FINISH_MS_MAX: u64 = 300_000;
-/// Number of consecutive runners of a run that may end before they have run a test.
+/// Number of consecutive runners of a run that may end before they have run a test. Many slots raise it.
 pub(crate) const RUNNER_DEATHS_IDLE_MAX: u32 = 3;
 /// Maximum size of the stored properties of a test, keys and values together.
 pub(crate) const RUNNER_PROPERTIES_BYTES_MAX: usize = 16 << 10;

@@ -149,6 +149,8 @@ class Checks:
 
     def missing_before(self, entry: Entry) -> list[tuple[str, pytest.Item]]:
         """What is listed before the test and did not run here, but for what has ended its process. How that ends is known already."""
+        if self.context.independent and not (entry.get("whole_group") or entry.get("confirms")):
+            return []
         missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()), bool(entry.get("wide")))
         return [(each, self.tests[each]) for each in missing if not isinstance(self.tests[each], Stand)]
 

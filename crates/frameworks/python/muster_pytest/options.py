@@ -112,7 +112,9 @@ def limit_slots(wishes: Wishes, context: Context) -> list[str]:
     if found is not None and found.processes < context.slots:
         context.slots = context.runners_max = found.processes
         return [f"tests run in {found.processes} processes: {found.reason}"]
-    if isinstance(wishes.processes, int) and wishes.processes != context.slots and not context.default_slots:
+    # A process that only lists the tests does not know the slots.
+    may_be_followed = context.default_slots and context.role == "collect"
+    if isinstance(wishes.processes, int) and wishes.processes != context.slots and not may_be_followed:
         return [f"-n {wishes.processes} is ignored: the number of slots decides"]
     return []
 

@@ -159,18 +159,13 @@ class Sequence:
 
 
 class AnySequence(Sequence):
-    """For tests that do not depend on each other. Only collisions are checked, and only a group that stays whole is repeated."""
+    """For tests that do not depend on each other. Only collisions are checked."""
 
     def is_in_order(self) -> bool:
         return True
 
     def can_repeat_all(self, name: str, estimate: bool = False) -> bool:
         return False
-
-    def repeated(self, begin: int, name: str, other_files: Iterable[str] = (), wide: bool = False) -> list[str]:
-        groups = self.board.groups
-        own = groups[self.positions[name]]
-        return [each for each in super().repeated(begin, name) if groups[self.positions[each]] == own] if own else []
 
     def doubt(self, name: str, is_known: bool, collided: bool, start_s: float) -> dict[str, bool]:
         return {"doubtful": True, "shares_check": True, "collided": True} if collided and not is_known else {}

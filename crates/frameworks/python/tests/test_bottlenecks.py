@@ -1,7 +1,11 @@
 """The hint at the end of a run that one slot has held up."""
 
+import importlib
+
 import pytest
-from muster_pytest.bottlenecks import WHOLE_GROUP_MIN, Times, tell
+from keeper import PLUGIN
+
+WHOLE_GROUP_MIN = 1 << 31
 
 
 @pytest.mark.parametrize(
@@ -16,11 +20,13 @@ from muster_pytest.bottlenecks import WHOLE_GROUP_MIN, Times, tell
         (0, [1] * 2000, 9, True, ""),
     ],
 )
-def test_hint_needs_a_large_saving(capsys, group, seconds, repeated_s, can_divide, said):
-    times = Times()
+def test_hint_needs_a_large_saving(capsys, monkeypatch, group, seconds, repeated_s, can_divide, said):
+    monkeypatch.syspath_prepend(PLUGIN.parent)
+    bottlenecks = importlib.import_module("muster_pytest.bottlenecks")
+    times = bottlenecks.Times()
     times.repeated_s = repeated_s
     for number, each in enumerate(seconds):
         times.note(f"t{number}", group, each)
-    tell([times.summary(), Times().summary()], 8, lambda _: can_divide)
+    bottlenecks.tell([times.summary(), bottlenecks.Times().summary()], 8, lambda _: can_divide)
     printed = capsys.readouterr().err
     assert said in printed if said else not printed

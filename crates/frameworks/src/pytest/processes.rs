@@ -23,7 +23,7 @@ fn split(text: &str) -> Vec<String> {
 
 fn values<'a>(words: &'a [String], short: &'a str, long: &'a str) -> impl Iterator<Item = &'a str> {
     words.iter().enumerate().filter_map(move |(at, word)| {
-        match word.strip_prefix(long).or(word.strip_prefix(short))? {
+        match word.strip_prefix(long).or_else(|| word.strip_prefix(short))? {
             "" => words.get(at + 1).map(String::as_str),
             rest => Some(rest.strip_prefix('=').unwrap_or(rest)),
         }
