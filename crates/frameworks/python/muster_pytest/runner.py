@@ -259,7 +259,7 @@ class Runner:
         result["sys_us"] = max(0, int((ended[1] - began[1]) * 1_000_000))
         result["memory_peak_kib"] = ended[2] >> _peak_shift
         result["output_bytes"] = size
-        if self.setups.keep_process() or self.context.independent:
+        if self.setups.keep_process():
             result["keep_process"] = True
         if lost:
             result["output_lost"] = True
