@@ -1,4 +1,4 @@
-//! What only happens with more than two slots.
+//! Runs pytest suites on three or more slots.
 
 mod support;
 

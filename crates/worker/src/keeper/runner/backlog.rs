@@ -118,7 +118,7 @@ impl Suites {
         }
     }
 
-    pub(super) fn needs_one_runner(&mut self, run: u64) {
+    pub(super) fn limit_to_one_runner(&mut self, run: u64) {
         self.known.entry(run).or_default().one_runner = true;
     }
 

@@ -15,7 +15,8 @@ impl Keeper {
         self.runners.suites.known.get(&run).is_some_and(|suite| suite.one_runner)
     }
 
-    /// Returns the number of runners that may have it, even while they end. Those with special needs never make way.
+    /// Returns the number of runners that may hold the port, including those that are ending.
+    /// Runners with special needs do not count, because they stay for later tests.
     pub(super) fn rivals(&self, run: u64) -> usize {
         let is_rival = |slot: &&Slot| {
             let runner = slot.runner.as_ref().filter(|runner| runner.run == run);
@@ -46,7 +47,7 @@ impl Keeper {
             self.runner_is_confused(slot, now, &what);
             return Ok(());
         };
-        self.runners.suites.needs_one_runner(run_of(&current.start));
+        self.runners.suites.limit_to_one_runner(run_of(&current.start));
         self.session_ended(slot, now)?;
         self.stop_runner(slot, now);
         if current.revoked {

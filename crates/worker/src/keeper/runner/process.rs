@@ -101,7 +101,7 @@ pub(crate) struct Runner {
     pub(super) id: u64,
     pub(super) run: u64,
     pub(super) run_id: String,
-    /// What its tests are told as their slot.
+    /// Slot number that its tests see, as in `MUSTER_SLOT`.
     pub(super) number: usize,
     /// Time by which the runner must connect, on the monotonic clock; `None` if it has connected or its process is
     /// known.

@@ -57,7 +57,7 @@ impl Keeper {
             // The template cannot take over any more: it would lose the reports of the other runners.
             self.runner_died_idle(&runner.run_id, &error);
         }
-        self.runners.suites.needs_one_runner(runner.run);
+        self.runners.suites.limit_to_one_runner(runner.run);
         true
     }
 
