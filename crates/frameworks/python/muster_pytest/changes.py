@@ -41,7 +41,9 @@ WRITES = frozenset(dis.opmap[name] for name in ("STORE_ATTR", "DELETE_ATTR", "ST
 ROOTS = ("LOAD_GLOBAL", "LOAD_FAST", "LOAD_DEREF", "STORE_FAST_LOAD_FAST")
 STOPS = frozenset(("stop", "stopall"))
 WITH, RETURN, CONSTANT = (dis.opmap[name] for name in ("WITH_EXCEPT_START", "RETURN_VALUE", "LOAD_CONST"))
-RETURNS_VALUE = re.compile(b"[^%b]%b" % (re.escape(bytes([CONSTANT])), re.escape(bytes([RETURN]))))
+# Python 3.14 has its own operation for small numbers, and 3.15 for None.
+CONSTANTS = bytes(dis.opmap.get(name, CONSTANT) for name in ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT"))
+RETURNS_VALUE = re.compile(b"[^%b]%b" % (re.escape(CONSTANTS), re.escape(bytes([RETURN]))))
 
 
 def is_procedure(code: CodeType) -> bool:
