@@ -58,7 +58,7 @@ class Helpers:
         """In a child: leaves `count` helpers behind."""
         try:
             # A collection would run finalizers of the template's garbage a second time.
-            gc.freeze()
+            getattr(gc, "freeze", gc.disable)()
             sys.settrace(None)
             os.closerange(3, max(opened.descriptors(), default=0) + 1)
             if not forking.fork():

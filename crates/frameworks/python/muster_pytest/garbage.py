@@ -24,10 +24,12 @@ class Loading:
     """Collects rarely while the suite is loaded, which makes many objects and little garbage. The suite sees the usual thresholds."""
 
     def __init__(self) -> None:
-        self.get, self.set = gc.get_threshold, gc.set_threshold
         self.usual: tuple[int, ...] | None = None
 
     def start(self) -> None:
+        if sys.implementation.name != "cpython":
+            return
+        self.get, self.set = gc.get_threshold, gc.set_threshold
         usual = self.get()
         if 0 < usual[0] < limits.LOADING_OBJECTS:
             self.usual = usual

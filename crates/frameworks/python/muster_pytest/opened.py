@@ -102,7 +102,7 @@ def identity(descriptor: int) -> tuple[int, int, int] | None:
 
 
 def is_read_only(descriptor: int) -> bool:
-    return fcntl.fcntl(descriptor, fcntl.F_GETFL) & os.O_ACCMODE == os.O_RDONLY
+    return not fcntl.fcntl(descriptor, fcntl.F_GETFL) & (os.O_WRONLY | os.O_RDWR)
 
 
 def reopen(descriptor: int) -> None:

@@ -25,6 +25,8 @@ _clock, _now = time.clock_gettime, time.CLOCK_REALTIME
 # The kernel stamps files with a clock that is up to this much behind.
 STAMP_LAG_S = 0.01
 STARTS = frozenset(("subprocess.Popen", "os.system", "os.posix_spawn"))
+# PyPy lacks the name.
+NO_ACCESS_TIMES = getattr(os, "ST_NOATIME", 1024)
 QUESTIONS = frozenset(("exists", "isfile", "is_file"))
 
 
@@ -32,7 +34,7 @@ def was_read(path: str) -> bool:
     """Whether any process has read a file since its last change. True if the file system does not record that."""
     try:
         status = _stat(path)
-        return status.st_atime_ns > status.st_mtime_ns or bool(os.statvfs(path).f_flag & os.ST_NOATIME)
+        return status.st_atime_ns > status.st_mtime_ns or bool(os.statvfs(path).f_flag & NO_ACCESS_TIMES)
     except OSError:
         return False
 
@@ -120,7 +122,8 @@ class Repairs:
         # A sign of a collision is stronger evidence than a name in the test.
         if not self.collided:
             self.found.update(filter(self.is_of_failure, looked_for(item)))
-        if self.has_child:
+        # PyPy does not report every file that is opened.
+        if self.has_child or sys.implementation.name != "cpython":
             self.found.update(path for root in self.roots for path in files_below(root) if self.is_of_failure(path) and was_read(path))
         if changed := self.inputs.changed_later():
             sys.stderr.write(f"muster: this test passes now, but a later test has changed {changed}. So its failure counts.\n")

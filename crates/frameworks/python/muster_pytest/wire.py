@@ -16,13 +16,15 @@ from muster_pytest import limits
 
 _read, _write, _fstat, _getpid, _exit, _close = os.read, os.write, os.fstat, os.getpid, os._exit, os.close
 _poll, _readable = select.poll, select.POLLIN
-_fcntl, _dup_above = fcntl.fcntl, fcntl.F_DUPFD_CLOEXEC
+_fcntl, _set_inheritable = fcntl.fcntl, os.set_inheritable
+# PyPy has only the second.
+_dup_above = getattr(fcntl, "F_DUPFD_CLOEXEC", fcntl.F_DUPFD)
 _socket_class = _socket.socket
 
 
 def encoder():
     """Turns messages into text. There are several for each test: what JSONEncoder makes anew each time is made once."""
-    make = json.encoder.c_make_encoder
+    make = getattr(json.encoder, "c_make_encoder", None)
     if make is None:
         return json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circular=False, default=str).encode
     chunks = make(None, str, json.encoder.encode_basestring, None, ":", ",", False, False, True)
@@ -54,7 +56,9 @@ def out_of_reach(descriptor):
     lowest = limits.DESCRIPTOR_MIN
     if soft != resource.RLIM_INFINITY:
         lowest = max(3, min(lowest, soft - 32))
-    return _fcntl(descriptor, _dup_above, lowest)
+    duplicate = _fcntl(descriptor, _dup_above, lowest)
+    _set_inheritable(duplicate, False)
+    return duplicate
 
 
 class Connection:
