@@ -37,6 +37,7 @@ run: tests may have changed either.
     template.py     forks runners; at the end is their controller
     forking.py      whether forking is safe, and forking
     opened.py       what the suite has opened while it was loaded
+    threads.py      ... and which threads it has started
     heap.py         finds its objects, such as files with buffered data
     owners.py       plugins that have started a process or made a file
     garbage.py      saves garbage collections
@@ -69,6 +70,8 @@ run: tests may have changed either.
     elsewhere.py    tests whose fixture only another runner can have
     ports.py        tests that take turns with a port
     peers.py        ... and servers that several runners use
+    pools.py        thread pools that several runners would overload
+    openblas.py     ... such as that of numpy
     outcome.py      from pytest's reports to one result
     stand_in.py     ... and results without a test
     output.py       what a person should read of a test

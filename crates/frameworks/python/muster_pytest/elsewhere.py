@@ -141,7 +141,9 @@ class Waiting:
             self.timer.cancel()
             self.timer = None
 
-    def give_up(self, _number: int, _frame: FrameType | None) -> None:
+    def give_up(self, number: int, frame: FrameType | None) -> None:
+        if callable(self.before):
+            self.before(number, frame)
         if self.timer is not None:
             self.timer = None
             raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from muster_pytest import bundle, capture, environment, opened, processes, shutdown, wire
+from muster_pytest import bundle, capture, environment, opened, pools, processes, shutdown, wire
 from muster_pytest.heap import Heap
 from muster_pytest.plugin import Plugin
 from muster_pytest.twins import Twins
@@ -30,6 +30,7 @@ def hide():
 def run(arguments):
     """Runs pytest with `arguments` in the role that the environment names. The exit code; a runner does not return."""
     context = environment.take()
+    pools.let_sleep(context)
     _hidden = hide()
     twins = Twins()
     twins.follow_arguments(arguments)

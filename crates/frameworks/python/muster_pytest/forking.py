@@ -10,7 +10,7 @@ import warnings
 import weakref
 from time import monotonic
 
-from muster_pytest import capture, limits
+from muster_pytest import capture, limits, threads
 from muster_pytest.heap import Heap
 
 _poll, _getppid, _fork = select.poll, os.getppid, os.fork
@@ -54,6 +54,19 @@ class Seeded:
             generator = reference()
             if generator is not None:
                 generator.seed()
+        reseed_numpy()
+
+
+def reseed_numpy() -> None:
+    """Only if its global generator is still as the import has left it."""
+    module = sys.modules.get("numpy.random")
+    bits = getattr(getattr(getattr(module, "mtrand", None), "_rand", None), "_bit_generator", None)
+    origin = getattr(bits, "_seed_seq", None)
+    entropy = getattr(origin, "entropy", None)
+    # The system gives 128 bits, and people give few.
+    is_unseeded = type(entropy) is int and entropy >> 64 and type(bits) is module.MT19937
+    if is_unseeded and (bits.state["state"]["key"] == module.MT19937(origin).state["state"]["key"]).all():
+        module.seed()
 
 
 def reason_against(watch):
@@ -102,31 +115,15 @@ def look_at(watch):
     others = [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]
     if others:
         return f"threads were started while the suite was loaded: {', '.join(others)}"
-    count = native_threads()
-    if count > 1 or os.fork is not _fork:
-        # Libraries that end their own threads before a fork (OpenBLAS does) do so now.
-        try:
-            try_fork()
-        except Exception as error:
-            return f"a fork has failed: {error}"
-        count = native_threads()
-    if count > 1:
-        return f"{count - 1} threads that are not Python's were started while the suite was loaded"
-    return ""
-
-
-def native_threads():
-    """How many threads this process has, once those that are ending have ended."""
-    waiting = _poll()
-    for _ in range(limits.THREADS_END_MS // 10):
-        try:
-            count = len(os.listdir("/proc/self/task"))
-        except OSError:
-            return threading.active_count()
-        if count == 1:
-            return 1
-        waiting.poll(10)
-    return count
+    if not threads.needed() and os.fork is _fork:
+        return ""
+    # Libraries that end their own threads before a fork (OpenBLAS does) do so now.
+    try:
+        try_fork()
+    except Exception as error:
+        return f"a fork has failed: {error}"
+    names = sorted({thread.name.decode(errors="replace") for thread in threads.lasting()})
+    return f"a library has started threads while the suite was loaded: {', '.join(names[: limits.LEFT_TOLD_MAX])}" if names else ""
 
 
 def try_fork():

@@ -72,6 +72,11 @@ SETUPS_REPEATED_S = 0.5
 RECALL_S = 0.02
 # How long threads that a library ends before a fork may take.
 THREADS_END_MS = 500
+# If all of them sleep after this time, they are not ending.
+THREADS_ASLEEP_MS = 30
+# A thread pool is busy once it has used this much processor time, and this share of the main thread's.
+POOL_BUSY_S = 0.03
+POOL_BUSY_SHARE = 0.1
 # How long processes and threads that tests left running may take to end by themselves, and then when they are told to.
 LEFT_END_S = 1.0
 # How many of them are named.

@@ -11,7 +11,7 @@ from collections import deque
 import pytest
 from _pytest.runner import CallInfo
 
-from muster_pytest import capture, elsewhere, environment, limits, outcome, output, shape, stand_in, wire
+from muster_pytest import capture, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, wire
 from muster_pytest.added import Added
 from muster_pytest.attempts import Allure
 from muster_pytest.checks import Checks
@@ -97,6 +97,7 @@ class Runner:
         self.setups = Setups(self.idle)
         self.added = Added(session)
         self.ports = Ports(context.slot)
+        self.pools = pools.Share(context)
         self.unrestored = Unrestored()
         self.has_siblings = context.slots > 1
         self.repeater = Repeater(self)
@@ -221,6 +222,7 @@ class Runner:
             self.checks.begin(entry)
         if self.has_siblings and self.context.directory:
             self.ports.start(self.config, self.context.directory, entry.get("timeout_ms", 0))
+            self.pools.before_test(entry)
         self.has_others, self.gave_way = bool(entry.get("others")), False
         if entry.get("in_order") and test is not None:
             self.run_before(entry, test)
@@ -319,6 +321,7 @@ class Runner:
             return {**result, "outcome": "elsewhere"}, ""
         if result["outcome"] == "failed":
             collided = collided or self.ports.may_have_collided() or any(copy.may_disturb(item) for copy in self.copies)
+            collided = collided or self.pools.was_limited
         self.checks.note_end(entry, result, _monotonic() - began, self.setups.seconds)
         if not has_exited:
             self.checks.judge(entry, item, result, collided, _monotonic() - began)

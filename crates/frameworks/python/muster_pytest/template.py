@@ -5,7 +5,7 @@ import copy
 import os
 import time
 
-from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, terminal, wire
+from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, pools, terminal, wire
 from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner, broken
 from muster_pytest.whole import FinishedSession, WholeSession
@@ -42,15 +42,18 @@ class Template:
             forking.flush_files(opened)
             self.connection.send({"type": "ready", "fork": True, "why": "", **limit})
         emptying = iter(()) if whole else old_folders.emptying(self.session.config)
+        monitor = pools.Monitor(self.context.directory)
         while True:
             message = self.connection.receive(limits.COPY_LOOK_MS)
             if message is None:
                 copies.end_stuck(self.context.directory)
+                monitor.look()
                 message = next(filter(None, (self.connection.receive(0) for _ in emptying)), None)
             if message is None:
                 continue
             kind = message.get("type")
             if kind == "finish":
+                monitor.explain()
                 self.finish(*records(self.session.config, self.context.directory))
                 return None
             if kind == "serve":

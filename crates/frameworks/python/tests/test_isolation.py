@@ -350,4 +350,4 @@ def test_native_threads_that_survive_a_fork_call_forbid_forking(suite, keeper):
         test_a="def test_0(): pass\n",
     )
     keeper.load()
-    assert "1 threads that are not Python's" in keeper.said("done")["why"]
+    assert "a library has started threads" in keeper.said("done")["why"]
