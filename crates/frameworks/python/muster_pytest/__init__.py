@@ -24,6 +24,7 @@ run: tests may have changed either.
     stores.py       ... or one reads what another has stored
     leaks.py        ... or uses what an earlier one has left changed
     fixed_files.py  ... or names a file that another one changes
+    scratch.py      ... outside of its temporary directory
     variables.py    the variables that a test changes and uses
     changes.py      ... by the bytecode of one function
     callees.py      ... and of the functions that it names

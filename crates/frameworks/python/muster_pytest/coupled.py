@@ -124,7 +124,7 @@ class Coupled:
         function = gathering.function_of(item)
         if id(owner) not in self.setups:
             setups = filter(None, (gathering.unwrap(getattr(owner, name, None)) for name in SETUPS))
-            self.setups[id(owner)] = set().union(*map(overwritten_by, setups))
+            self.setups[id(owner)] = set().union(*(overwritten_by(setup, item) for setup in setups))
         names = self.setups[id(owner)]
         if function is not None:
             if self.uses_variable(function):
@@ -133,13 +133,13 @@ class Coupled:
             self.note_globals(function, file)
             self.stores.note(function, file)
             self.tests.append((item, function, file))
-            names = names | overwritten_by(function)
+            names = names | overwritten_by(function, item)
         if not OF_FILE.isdisjoint(info.names_closure):
             self.alone.add(file)
         if not OF_MACHINE.isdisjoint(info.names_closure):
             self.joined.add(file)
         for name, definitions in info.name2fixturedefs.items():
-            fixture = self.of_fixture(definitions[-1])
+            fixture = self.of_fixture(definitions[-1], item)
             for skipping in fixture.skipping:
                 self.stores.note(skipping, file)
             if fixture.is_checked or fixture.clears or (fixture.is_empty and name in info.argnames):
@@ -174,7 +174,7 @@ class Coupled:
             self.empty[id(space)] = state.empty_names(space)
         return self.empty[id(space)]
 
-    def of_fixture(self, definition: pytest.FixtureDef[object]) -> Fixture:
+    def of_fixture(self, definition: pytest.FixtureDef[object], item: pytest.Function) -> Fixture:
         if id(definition) not in self.fixtures:
             function = gathering.unwrap(definition.func) if gathering.is_own(definition.func) else None
             is_shared = definition.scope not in ("function", "class")
@@ -183,7 +183,7 @@ class Coupled:
                 clears=function is not None and is_shared and empties_directory(function.__code__),
                 skipping=[function] if function is not None and not stores.SKIPS.isdisjoint(function.__code__.co_names) else [],
                 is_checked=function is not None and definition.scope == "module" and bool(records.used_after(function)),
-                written=overwritten_by(function) if function is not None else set(),
+                written=overwritten_by(function, item) if function is not None else set(),
             )
         return self.fixtures[id(definition)]
 

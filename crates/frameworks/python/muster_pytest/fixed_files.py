@@ -7,11 +7,13 @@ import re
 from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 
-from muster_pytest import limits, stores
+from muster_pytest import limits, scratch, stores
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from types import FunctionType
+
+    import pytest
 
     from muster_pytest.callees import Callees
     from muster_pytest.surroundings import Test
@@ -53,10 +55,11 @@ def overwrites(function: FunctionType, texts: set[str]) -> bool:
     return backs_up or not (WRITING.isdisjoint(names) and MODES.isdisjoint(texts))
 
 
-def overwritten_by(function: FunctionType) -> set[str]:
+def overwritten_by(function: FunctionType, item: pytest.Function) -> set[str]:
     """Two tests that overwrite a file must never run at once, however many there are."""
     texts = set() if OPENING.isdisjoint(function.__code__.co_names) else stores.texts_of(function)
-    return set(filter(FILE_NAME.fullmatch, texts)) if texts and overwrites(function, texts) and not is_private(function) else set()
+    names = set(filter(FILE_NAME.fullmatch, texts)) if texts and overwrites(function, texts) and not is_private(function) else set()
+    return set() if names and scratch.holds_all_writes(function, item) else names
 
 
 def changed_by(function: FunctionType) -> set[str]:
@@ -97,7 +100,7 @@ def shared(tests: list[Test], callees: Callees) -> Iterator[Shared]:
     for test in tests if named else ():
         functions = named.keys() & (*test.functions, *around[test.around])
         if functions and not has_own_directory(test):
-            own = set().union(*map(changed.__getitem__, functions))
+            own = set().union(*(changed[each] for each in functions if changed[each] and not scratch.holds_all_writes(each, test.item)))
             written |= own
             for path in set().union(*map(named.__getitem__, functions)):
                 (files[path].writers if any(is_same(path, each) for each in own) else files[path].readers).append(test)

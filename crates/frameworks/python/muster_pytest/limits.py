@@ -113,6 +113,8 @@ assert PROBLEM_CHARS_MAX * 4 < FRAME_BYTES_MAX
 assert PROPERTIES_MAX * PROPERTY_CHARS_MAX * 4 < FRAME_BYTES_MAX
 # With -n, larger classes can be divided. Smaller ones may be the steps of a scenario that pytest-xdist seldom divides.
 WHOLE_CLASS_TESTS_MAX = 10
+# The same for files that muster would keep together without a marker.
+GUESSED_GROUP_TESTS_MAX = 200
 # The end of a run names what has cost this long, and this share of the shortest possible time.
 BOTTLENECK_S = 5
 BOTTLENECK_SHARE = 0.5

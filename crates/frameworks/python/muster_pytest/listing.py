@@ -67,9 +67,9 @@ class Listing:
     def items(self) -> list[pytest.Item]:
         return [test for test in self.tests.values() if not isinstance(test, Stand)]
 
-    def groups(self, independent: bool) -> dict[pytest.Item, str]:
+    def groups(self, independent: bool, divides: bool = False) -> dict[pytest.Item, str]:
         found = (reordered.remembered(self.config, key) for key in (reordered.FILES, reordered.BEHIND_ALL))
-        ordered, shared = order.groups(self.items(), *found, reads_code=not independent)
+        ordered, shared = order.groups(self.items(), *found, reads_code=not independent, divides=independent or divides)
         self.config.stash[inputs.KEY] = inputs.of(shared, [*self.tests.values()])
         return ordered | self.scheduled
 
@@ -79,7 +79,7 @@ class Listing:
         return isinstance(test, pytest.Item) and not scopes.group(test) and test not in self.groups(independent=True)
 
     def rows(self, whole: bool, independent: bool, divides_classes: bool):
-        known, files, ordered = scopes.Scopes(), {}, {} if whole else self.groups(independent)
+        known, files, ordered = scopes.Scopes(), {}, {} if whole else self.groups(independent, divides_classes)
         sizes = Counter(map(scopes.class_name, self.items()) if divides_classes else ())
         for name, test in self.tests.items():
             if isinstance(test, Stand):

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from typing import TYPE_CHECKING
 
 import pytest
 from _pytest.doctest import DoctestItem
 
+from muster_pytest import limits
 from muster_pytest.coupled import Coupled
 
 if TYPE_CHECKING:
@@ -24,11 +26,12 @@ SESSION = "order"
 
 
 def groups(
-    items: list[pytest.Item], whole_files: set[str], behind_all: set[str], *, reads_code: bool
+    items: list[pytest.Item], whole_files: set[str], behind_all: set[str], *, reads_code: bool, divides: bool
 ) -> tuple[dict[pytest.Item, str], list[Shared]]:
     """The group of each test that has one, and the files that tests of a group share.
 
-    A mark speaks for all tests of its file: those without one may build on it."""
+    A mark speaks for all tests of its file: those without one may build on it.
+    `divides`: the user wants tests divided, so a large group needs a better reason than muster's guess."""
     found = Found()
     found.files = {file: file for file in whole_files}
     if behind_all:
@@ -39,12 +42,21 @@ def groups(
     found.join()
     # Who marks groups has thought about several processes, and such a mark must not be replaced.
     coupled = Coupled({item: file for item in items if reads_code and (file := file_of(item)) not in found.marked})
-    found.files = {file: file for file in coupled.alone} | found.files | dict.fromkeys(coupled.joined, SESSION)
-    join_sets(found.files, coupled.sets)
+    alone, sets = coupled.alone | found.of_collectors, [coupled.joined, *coupled.sets]
+    if divides:
+        alone, sets = only_small(alone, sets, Counter(map(file_of, items)))
+    found.files = {file: file for file in alone} | found.files | dict.fromkeys(sets[0], SESSION)
+    join_sets(found.files, sets[1:])
     if not (found.files or found.classes):
         return {}, []
     groups = {item: found.files.get(file_of(item)) or found.classes.get(item, "") for item in items}
     return {item: group for item, group in groups.items() if group}, coupled.shared
+
+
+def only_small(alone: set[str], sets: list[set[str]], sizes: Counter[str]) -> tuple[set[str], list[set[str]]]:
+    """Empties the large sets. Their small files still stay whole."""
+    small = {file for file in alone.union(*sets) if sizes[file] <= limits.GUESSED_GROUP_TESTS_MAX}
+    return small, [files if sum(map(sizes.__getitem__, files)) <= limits.GUESSED_GROUP_TESTS_MAX else set() for files in sets]
 
 
 def join_sets(groups: dict[str, str], sets: list[set[str]]) -> None:
@@ -68,6 +80,8 @@ class Found:
         # Marks of modules and classes: looked up once for all of their tests.
         self.inherited: dict[pytest.Item | pytest.Collector | None, list[pytest.Mark]] = {None: []}
         self.all_files: set[str] = set()
+        # Files whose tests are no Python functions. They may be steps, like the cells of a notebook.
+        self.of_collectors: set[str] = set()
         self.marked: set[str] = set()
         self.named: set[str] = set()
         self.dependent: set[str] = set()
@@ -83,7 +97,7 @@ class Found:
         file = file_of(item)
         self.all_files.add(file)
         if not isinstance(item, (pytest.Function, DoctestItem)):
-            self.files.setdefault(file, file)
+            self.of_collectors.add(file)
         for mark in (*item.own_markers, *self.marks_of(item.parent)):
             if mark.name == "incremental":
                 self.classes[item] = class_of(item)

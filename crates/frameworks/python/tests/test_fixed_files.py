@@ -3,10 +3,18 @@
 import pytest
 
 HEAD = """
-import os, pathlib, shutil
+import os, pathlib, shutil, tempfile, pytest
 HERE = pathlib.Path(__file__).parent
 def save(): (HERE / 'rates.csv').write_text('')
 def load(): return open('rates.csv').read()
+@pytest.fixture
+def home(tmp_path): return tmp_path
+@pytest.fixture
+def project(home): return home
+@pytest.fixture
+def build(): return HERE
+@pytest.fixture(scope='session')
+def common(tmp_path_factory): return tmp_path_factory.mktemp('common')
 """
 
 
@@ -26,6 +34,18 @@ def marks(suite, keeper, *tests):
         (True, "(): os.stat('../suite/data/stamp')", "(): open(HERE / 'data/stamp', 'w').close()"),
         (True, "(): (HERE / 'app.lock').touch()", "(): assert not os.path.exists('./app.lock')"),
         (True, "(): save()", "(): attempt = dispatch('rates.csv')"),
+        (True, "(project): open('rates.csv', 'w').write(project.name)", "(): load()"),
+        (True, "(project, build): (build / 'rates.csv').write_text('')", "(): load()"),
+        (True, "(project): project.touch(); shutil.copy(project, 'rates.csv')", "(): load()"),
+        (True, "(project): project.touch(); project = HERE; (project / 'rates.csv').touch()", "(): load()"),
+        (True, "(request): request.addfinalizer((HERE / 'rates.csv').unlink)", "(): load()"),
+        (True, "(): mode = 'w'; open('rates.csv', mode)", "(): load()"),
+        (True, "(): how = 'w'; (HERE / 'rates.csv').open(how)", "(): load()"),
+        (True, "(common): (common / 'rates.csv').touch()", "(common): (common / 'rates.csv').read_text()"),
+        (False, "(project): (project / 'rates.csv').write_text('')", "(project): (project / 'rates.csv').open('w')"),
+        (False, "(project): path = os.path.join(project(1).root, 'rates.csv'); open(path, mode='w')", "(): load()"),
+        (False, "(common): open(common, 'w').write(open('rates.csv').read())", "(): load()"),
+        (False, "(): assert open('rates.csv').read() == 'a'", "(): load()"),
         (False, "(): load()", "(): load()"),
         (False, "(tmp_path): save()", "(): 'other.csv'"),
         (False, "(): save()", "(tmp_path): tmp_path / 'rates.csv'"),
@@ -41,3 +61,23 @@ def test_writer_and_reader_share_a_process(suite, keeper, coupled, first, later)
 def test_too_many_readers_leave_only_the_writers_together(suite, keeper):
     writes = "(): open('rates.csv', 'w')"
     assert marks(suite, keeper, writes, writes, *["(): load()"] * 20) == ["order", "order", *[""] * 20]
+
+
+@pytest.mark.parametrize(("home", "mark"), [("tempfile.mkdtemp()", ""), ("HERE", "order")])
+def test_directory_of_a_base_class(suite, keeper, home, mark):
+    text = f"{HEAD}class Base:\n    def setup_method(self): self.home = {home}\n"
+    text += "class TestShop(Base):\n    def test_0(self): open(f'{self.home}/rates.csv', 'w')\n"
+    suite(test_a=text, test_b=text)
+    keeper.load()
+    assert [row["mark"] for row in keeper.rows()] == [mark] * 2
+
+
+@pytest.mark.parametrize(
+    ("option", "count", "wanted"),
+    [("-q", 201, {"order"}), ("-n2", 100, {"order"}), ("-n2", 101, {"test_a.py", "test_b.py"}), ("-n2", 201, {""})],
+)
+def test_n_divides_large_groups(suite, keeper, option, count, wanted):
+    text = f"{HEAD}@pytest.mark.parametrize('number', range({count}))\ndef test_0(number): open('rates.csv', 'w')"
+    suite(test_a=text, test_b=text)
+    keeper.load(option)
+    assert {row["mark"] for row in keeper.rows()} == wanted
