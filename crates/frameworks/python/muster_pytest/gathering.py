@@ -106,6 +106,14 @@ def stored_in(code: CodeType) -> list[str]:
     return [step.argval for step in dis.get_instructions(code) if step.opname in ("STORE_GLOBAL", "STORE_ATTR")]
 
 
+def read_in(code: CodeType) -> set[str]:
+    """What code mentions, except for attributes that it only sets."""
+    steps = [*dis.get_instructions(code)]
+    used = {step.argval for step in steps if step.opname != "STORE_ATTR" and type(step.argval) is str}
+    inner = (names_in(constant) for constant in code.co_consts if isinstance(constant, CodeType))
+    return used.union(*inner, set(names_in(code)) - {step.argval for step in steps if step.opname == "STORE_ATTR"})
+
+
 def changed_in(code: CodeType) -> Iterator[str]:
     """Names that code gives a value, or whose contents it may change."""
     steps = dis.get_instructions(code)
@@ -154,7 +162,7 @@ class Functions:
         changed = {name for function in during for name in changed_in(self.functions[function])}
         stored = {name for function in during for name in stored_in(self.functions[function])}
         noted = {name for function in self.reached(REPLAYED) for name in names_in(self.functions[function])}
-        mentioned = {name for function in at_end for name in names_in(self.functions[function])}
+        mentioned = {name for function in at_end for name in read_in(self.functions[function])}
         for name in sorted(mentioned):
             value = self.value(name, session)
             if name in changed and (issubclass(type(value), (int, str, *CONTAINERS)) or type(self.space.get(name)) is pytest.StashKey):

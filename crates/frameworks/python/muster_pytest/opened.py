@@ -17,6 +17,8 @@ SQLITE = b"SQLite format 3\0"
 # As the kernel writes it: of TCP the state, of a local socket a flag.
 LISTENING = "0A"
 ACCEPTS = 0x10000
+# A manager of multiprocessing listens in such a directory, which each process makes for itself.
+OF_MULTIPROCESSING = "/pymp-"
 # Kinds of file locks that a forked process shares, and that it lacks.
 INHERITED_LOCKS = ("FLOCK", "OFDLCK")
 PROCESS_LOCKS = ("POSIX",)
@@ -80,7 +82,7 @@ class Opened:
         ports = listeners()
         for pid in ("self", *map(str, children())):
             for inode in sockets(pid):
-                if inode in ports and inode not in known:
+                if inode in ports and inode not in known and OF_MULTIPROCESSING not in ports[inode]:
                     return ports[inode]
         return ""
 
@@ -154,8 +156,10 @@ def describe(descriptor: int, mode: int) -> str:
     if stat.S_ISFIFO(mode):
         return "a pipe"
     if stat.S_ISREG(mode):
-        is_scratch = os.fstat(descriptor).st_nlink == 0 and not is_read_only(descriptor)
-        return "a temporary file" if is_scratch else database(descriptor)
+        if is_read_only(descriptor):
+            # Also a database, such as that of pyproj.
+            return ""
+        return "a temporary file" if os.fstat(descriptor).st_nlink == 0 else database(descriptor)
     if not stat.S_IFMT(mode):
         return os.readlink(f"/proc/self/fd/{descriptor}").removeprefix("anon_inode:").strip("[]")
     return ""

@@ -266,8 +266,9 @@ class Plugin:
         return True
 
     def reason_for_one_process(self, session: pytest.Session) -> str:
-        found = options.one_process(session.config, self.wishes, self.context) or together.reason(session)
-        return found or ("" if self.context.one_slot else guards.reason(session, wants_workers=bool(self.wishes.processes)))
+        wants_workers = bool(self.wishes.processes)
+        found = options.one_process(session.config, self.wishes, self.context) or together.reason(session, wants_workers)
+        return found or ("" if self.context.one_slot else guards.reason(session, wants_workers=wants_workers))
 
     def tell(self, session, failed, why):
         """The list of tests, to whoever wants it."""

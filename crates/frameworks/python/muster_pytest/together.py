@@ -20,6 +20,7 @@ from muster_pytest import (
     opened,
     order,
     records,
+    scratch,
 )
 
 if TYPE_CHECKING:
@@ -41,25 +42,42 @@ BEGINS = ("pytest_configure", "pytest_sessionstart")
 ENDS = ("pytest_sessionfinish", "pytest_unconfigure")
 HARVESTS = frozenset(("session_results_dct", "session_results_df"))
 WITH_NEXT_TEST = ("pytest_runtest_protocol", "pytest_runtest_teardown")
+# Options of pytest-benchmark that ask for its times.
+MEASURING = ("only", "enable", "json", "save", "autosave", "compare", "histogram")
+# Calls of a last hook that change nothing outside of its process.
+HARMLESS = frozenset(("exists", "getattr", "hasattr", "hookimpl", "isdir", "pop"))
 # What inline-snapshot does beside reporting.
 INLINE_CHANGES = ("create", "fix", "trim", "update", "review")
 
 
-def reason(session: pytest.Session) -> str:
-    """Why, in one line for people; empty if they may run in several processes."""
+def reason(session: pytest.Session, wants_workers: bool = False) -> str:
+    """Why, in one line for people; empty if they may run in several processes.
+
+    `wants_workers`: `-n` was given, so the suite works with workers of pytest-xdist."""
     return (
         of_options(session.config)
         or of_plugins(session)
+        or of_benchmarks(session, wants_workers)
         or of_order(session.items)
         or of_timer()
         or loops.wrapping(session.config)
         or of_last_test(session.config)
-        or gathering.reason(session)
-        or records.reason(session.items)
+        or of_gathering(session, wants_workers)
         or of_junit(session.config)
         or of_locks(session)
-        or of_process(session)
+        or of_process(session, wants_workers)
     )
+
+
+def of_gathering(session: pytest.Session, wants_workers: bool) -> str:
+    found = gathering.reason(session)
+    if not wants_workers:
+        return found or records.reason(session.items)
+    muster = session.config.pluginmanager.get_plugin("muster")
+    if found and muster:
+        # Each worker of pytest-xdist runs those hooks on its part, but a forked runner would not.
+        muster.watch.against = found
+    return ""
 
 
 def of_options(config: pytest.Config) -> str:
@@ -103,12 +121,19 @@ def of_plugins(session: pytest.Session) -> str:
     harvests = manager.hasplugin("harvest") or manager.hasplugin("pytest_harvest.plugin")
     if harvests and any(HARVESTS.intersection(getattr(item, "fixturenames", ())) for item in session.items):
         return "pytest-harvest gives a test the results of all earlier ones"
-    if manager.hasplugin("pytest-benchmark") or manager.hasplugin("benchmark"):
-        option = session.config.option
-        off = getattr(option, "benchmark_disable", False) or getattr(option, "benchmark_skip", False)
-        if not off and any("benchmark" in getattr(item, "fixturenames", ()) for item in session.items):
-            return "pytest-benchmark measures speed, which tests beside it would change"
     return ""
+
+
+def of_benchmarks(session: pytest.Session, wants_workers: bool) -> str:
+    """In a worker, pytest-benchmark runs each function once and measures nothing."""
+    manager, option = session.config.pluginmanager, vars(session.config.option)
+    is_off = option.get("benchmark_skip") or (option.get("benchmark_disable") and not option.get("benchmark_enable"))
+    if is_off or not any(map(manager.hasplugin, ("pytest-benchmark", "benchmark"))):
+        return ""
+    if wants_workers and not any(option.get(f"benchmark_{name}") for name in MEASURING):
+        return ""
+    is_used = any("benchmark" in getattr(item, "fixturenames", ()) for item in session.items)
+    return "pytest-benchmark measures speed. For a parallel run, add -- --benchmark-disable" if is_used else ""
 
 
 def of_order(items: list[pytest.Item]) -> str:
@@ -162,7 +187,7 @@ def of_locks(session: pytest.Session) -> str:
     return f"the suite locks {name} while it is loaded, which only one process can" if name else ""
 
 
-def of_process(session: pytest.Session) -> str:
+def of_process(session: pytest.Session, wants_workers: bool) -> str:
     """Where forking is not safe, each process would begin anew what belongs to the session."""
     muster = session.config.pluginmanager.get_plugin("muster")
     if muster is None or not forking.reason_against(muster.watch):
@@ -170,9 +195,25 @@ def of_process(session: pytest.Session) -> str:
     port = muster.watch.opened.listening()
     if port:
         return f"the suite listens on {port} from when it is loaded, which only one process can"
-    for plugin in session.config.pluginmanager.get_plugins():
+    for plugin in () if wants_workers else session.config.pluginmanager.get_plugins():
         begins, ends = (gathering.own_hooks(plugin, names) for names in (BEGINS, ENDS))
-        if begins and ends:
+        if begins and ends and not (expects_workers(plugin) or only_removes_own_directory(plugin, begins, ends)):
             return f"{begins[0]} begins something for all tests that {ends[0]} ends"
     refusing = anew.refusal(session, lambda: child.worker_input(session.config, muster.context, on_trial=True))
     return f"a plugin cannot do its part in several processes: {refusing}" if refusing else ""
+
+
+def expects_workers(plugin: object) -> bool:
+    """Whether it asks for its worker when the session begins. Then it was written to begin and end in each of them."""
+    begins = filter(None, (gathering.unwrap(getattr(plugin, name, None)) for name in BEGINS))
+    return any(not gathering.AWARE.isdisjoint(gathering.names_in(begin.__code__)) for begin in begins)
+
+
+def only_removes_own_directory(plugin: object, begins: list[str], ends: list[str]) -> bool:
+    """Whether the hooks make a temporary directory and remove it, which each process can do for itself."""
+    first, last = ([node for name in names for node in records.nodes_of(getattr(plugin, name))] for names in (begins, ends))
+    makers = [(target, value) for target, value in scratch.assignments(first) if value is not None]
+    made = {ast.unparse(target) for target, value in makers if not scratch.MAKERS.isdisjoint(map(records.called, ast.walk(value)))}
+    calls = [node for node in last if isinstance(node, ast.Call) and records.called(node) not in HARMLESS]
+    removed = [next(iter(call.args), scratch.receiver_of(call)) for call in calls if records.called(call) in ("rmtree", "cleanup")]
+    return 0 < len(calls) == len(removed) and all(path is not None and ast.unparse(path) in made for path in removed)

@@ -412,3 +412,17 @@ def test_garbage_that_a_finalizer_releases_can_fail_the_runner(suite, keeper):
     runner = keeper.fork()
     runner.run(*names)
     assert runner.stop() != 0
+
+
+def test_a_database_that_is_only_read_survives_a_fork(suite, keeper):
+    suite(
+        test_a="""
+        import contextlib, sqlite3
+        with contextlib.closing(sqlite3.connect("shop.db")) as new: new.executescript("create table a (b); insert into a values (7)")
+        kept = sqlite3.connect("file:shop.db?mode=ro", uri=True)
+        def test_0(): assert kept.execute("select b from a").fetchall() == [(7,)]
+        test_0()
+        """
+    )
+    (name,) = keeper.load()
+    assert [keeper.fork(slot, 2).run(name)[0]["outcome"] for slot in range(2)] == ["passed"] * 2

@@ -244,6 +244,10 @@ def test_a_test_that_is_marked_to_run_after_all_others(reason):
 
 
 THREAD = "import threading, time\nthreading.Thread(target=time.sleep, args=(60,), daemon=True).start()\n"
+PAIR = "def pytest_sessionstart(): pass\ndef pytest_sessionfinish(): pass\n"
+OWN_DIRECTORY = THREAD + """import os, shutil, tempfile
+def pytest_configure(config): config.home = tempfile.mkdtemp()
+def pytest_unconfigure(config): """
 LOCK = "import fcntl\nkept = open('taken', 'w+')\nfcntl.{}(kept, fcntl.LOCK_{})\n"
 
 
@@ -257,6 +261,11 @@ LOCK = "import fcntl\nkept = open('taken', 'w+')\nfcntl.{}(kept, fcntl.LOCK_{})\
         ("", LOCK.format("flock", "EX")),
         ("", THREAD + LOCK.format("lockf", "SH")),
         ("ends", THREAD + "def pytest_sessionstart(): pass\ndef pytest_sessionfinish(): pass\n"),
+        ("", "import multiprocessing\nkept = multiprocessing.Manager().list()\n"),
+        ("", THREAD + "def pytest_configure(config): hasattr(config, 'workerinput')\n" + PAIR),
+        ("", OWN_DIRECTORY + "shutil.rmtree(config.home)"),
+        ("ends", OWN_DIRECTORY + "shutil.rmtree(config.home); shutil.rmtree('build', True)"),
+        ("ends", OWN_DIRECTORY + "shutil.rmtree(config.home); os.system('true')"),
         ("", "def pytest_sessionstart(): pass\ndef pytest_sessionfinish(): pass\n"),
     ],
 )
@@ -274,3 +283,35 @@ def test_mocks_and_proxies_of_the_suite_do_no_harm(reason):
     def pytest_unconfigure(): print(len([request, client]))
     """
     assert reason(conftest=text, test_a=TEST) == ""
+
+
+@pytest.mark.parametrize(("end", "is_gathered"), [("os.shop = None", False), ("print(os.shop); os.shop = None", True)])
+def test_an_end_that_only_resets_a_setting_gathers_nothing(reason, end, is_gathered):
+    text = f"import os\ndef pytest_runtest_setup(): os.shop = 1\ndef pytest_unconfigure(): {end}"
+    assert bool(reason(conftest=text, test_a=TEST)) == is_gathered
+
+
+@pytest.mark.parametrize("more", ["", THREAD + "def pytest_configure(): pass"])
+def test_with_n_each_worker_ends_with_its_part(suite, keeper, more):
+    text = "SEEN = []\ndef pytest_runtest_setup(item): SEEN.append(item.name)\n"
+    text += "def pytest_sessionfinish():\n    with open('seen', 'a') as file: print(*SEEN, file=file)\n"
+    folder = suite(conftest=text + more, test_a=TEST + "def test_1(): pass")
+    assert keeper.share("-n", "2", env={"MUSTER_SLOTS": "2"})[0] == 0
+    assert sorted((folder / "seen").read_text().splitlines()) == ["", "test_0", "test_1"]
+
+
+BENCHMARK = "def test_0(benchmark): assert benchmark.disabled and benchmark(int) == 0\n"
+
+
+@pytest.mark.parametrize("arguments", ["", "-n2 --benchmark-json=times.json", "--benchmark-disable --benchmark-enable"])
+def test_benchmarks_are_measured_in_one_process(suite, keeper, arguments):
+    suite(test_a=BENCHMARK)
+    keeper.load("-p", "benchmark", *arguments.split())
+    assert "add -- --benchmark-disable" in keeper.said("header")["one_process"]
+
+
+@pytest.mark.parametrize("option", ["-n2", "--benchmark-disable"])
+def test_benchmarks_are_plain_tests_in_workers(suite, keeper, option):
+    suite(test_a=BENCHMARK, test_b=BENCHMARK)
+    assert keeper.share("-p", "benchmark", option, env={"MUSTER_SLOTS": "2"})[0] == 0
+    assert [result["outcome"] for result in keeper.results.values()] == ["passed"] * 2
