@@ -95,3 +95,26 @@ def others_have_failed():
     let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
     suite.muster(&["--slots=6"]).exits(0).says("40 selected = 40 passed");
 }
+
+/// The last three tests end only if they run side by side. The quick ones make them seem quick, too.
+const MEETING_AT_THE_END: &str = "\
+import glob, os, time, pytest
+def meet(name, own):
+    os.mkdir(f'{name}-{own}')
+    while len(glob.glob(f'{name}-*')) < 3: time.sleep(0.001)
+@pytest.fixture(scope='session', autouse=True)
+def database(worker_id):
+    meet('setup', worker_id)
+    yield
+    print('dropped')
+@pytest.mark.parametrize('n', range(900))
+def test_quick(n): pass
+@pytest.mark.parametrize('n', range(3))
+def test_slow(n): meet('slow', n)
+";
+
+#[test]
+fn slots_keep_their_fixtures_for_tests_that_turn_out_slow() {
+    let Some(suite) = Suite::new(&[("test_a.py", MEETING_AT_THE_END)]) else { return };
+    suite.muster(&["--slots=3", "--timeout=20s"]).exits(0).says("903 passed");
+}

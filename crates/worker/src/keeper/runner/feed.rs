@@ -222,6 +222,7 @@ impl Keeper {
     /// Answers a runner that asks for tests while there are none for it.
     pub(super) fn answer_nothing(&mut self, slot: usize, now: Now, last: bool) {
         let at_once = self.slots[slot].runner.as_ref().and_then(|runner| self.answer_at_once(runner));
+        let may_get_more = at_once.is_none() && self.may_take_over(slot);
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
         let Some(since) = runner.holds_since_ms else {
             let ending = self.runners.templates.get(&runner.run_id).is_none_or(|template| template.ending);
@@ -232,7 +233,7 @@ impl Keeper {
         };
         let until_ms = runner.stay.until_ms().unwrap_or(since + RUNNER_HOLD_MS_MAX);
         let long = until_ms <= now.monotonic_ms;
-        let is_over = last || long || self.runners.drained.contains(&runner.run) || self.finishing;
+        let is_over = last || long || (self.runners.drained.contains(&runner.run) && !may_get_more) || self.finishing;
         let Some(answer) = is_over.then_some(KeeperMessage::Drained {}).or(at_once) else { return };
         runner.holds_since_ms = None;
         if matches!(answer, KeeperMessage::Drained {}) {

@@ -9,6 +9,7 @@ use muster_frameworks::runner_protocol::KeeperMessage;
 use muster_proto::v1::Start;
 
 use super::super::state::{Keeper, Now, Slot};
+use super::doubt::held_by;
 use super::process::Runner;
 use crate::limits::RECALL_MS;
 
@@ -25,13 +26,31 @@ impl Keeper {
         }
         let may_grow = !self.is_at_limit(runner.run);
         let is_idle = |slot: &Slot| (slot.is_free() && may_grow) || slot.runner.as_ref().is_some_and(Runner::is_free);
-        // It would set up the fixtures of its session a second time.
-        let has_torn_down = |other: &Runner| other.id != runner.id && other.keeps_process && other.told_drained;
         let helps =
             (self.is_near_the_end(runner.run) || !runner.wanted_back.is_empty() || self.slots.iter().any(is_idle))
                 && !self.is_whole(runner.run)
-                && !self.runners_of(runner.run).any(has_torn_down);
+                && !self.another_has_torn_down(runner);
         helps.then_some(current.started_us / 1_000 + RECALL_MS)
+    }
+
+    /// Returns true if a runner would have to set up the fixtures of its session a second time to help this one.
+    fn another_has_torn_down(&self, runner: &Runner) -> bool {
+        self.runners_of(runner.run).any(|other| other.id != runner.id && other.keeps_process && other.told_drained)
+    }
+
+    /// Returns true if the slot's runner may still get tests from a recall. It keeps its fixtures until that is clear.
+    pub(super) fn may_take_over(&self, slot: usize) -> bool {
+        let Some(runner) = self.slots[slot].runner.as_ref().filter(|runner| runner.at.is_some()) else { return false };
+        let may_give = |other: &&Runner| {
+            let is_bound = |start: &Start| {
+                self.stays_whole(other.run, start.group) && held_by(other).all(|held| held.group == start.group)
+            };
+            other.id != runner.id
+                && other.at.is_some()
+                && other.catch_up.tokens.is_empty()
+                && other.fed.back().is_some_and(|start| !is_bound(start))
+        };
+        self.runners_of(runner.run).find(may_give).is_some_and(|other| !self.another_has_torn_down(other))
     }
 
     /// Recalls the tests of the slot's runner, if that is due.

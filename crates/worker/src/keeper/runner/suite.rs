@@ -193,6 +193,7 @@ impl Keeper {
     /// Handles a runner for which there are no tests. It is told as soon as this is certain, so that it does the final
     /// teardown after its last test.
     pub(super) fn nothing_of_suite(&mut self, slot: usize, now: Now, yields: bool) {
+        let may_get_more = self.may_take_over(slot);
         let Some(runner) = &mut self.slots[slot].runner else { return };
         if runner.wants {
             let idle = runner.is_idle();
@@ -206,7 +207,8 @@ impl Keeper {
         if runner.takes == 1 {
             return;
         }
-        let last = yields || runner.session_over_ms.is_some() || self.runners.drained.contains(&runner.run);
+        let is_drained = self.runners.drained.contains(&runner.run) && !may_get_more;
+        let last = yields || runner.session_over_ms.is_some() || is_drained;
         if last
             && !std::mem::replace(&mut runner.told_drained, last)
             && let Some(hub) = &mut self.runners.hub
