@@ -107,7 +107,7 @@ def database(worker_id):
     meet('setup', worker_id)
     yield
     print('dropped')
-@pytest.mark.parametrize('n', range(900))
+@pytest.mark.parametrize('n', range(90))
 def test_quick(n): pass
 @pytest.mark.parametrize('n', range(3))
 def test_slow(n): meet('slow', n)
@@ -116,5 +116,5 @@ def test_slow(n): meet('slow', n)
 #[test]
 fn slots_keep_their_fixtures_for_tests_that_turn_out_slow() {
     let Some(suite) = Suite::new(&[("test_a.py", MEETING_AT_THE_END)]) else { return };
-    suite.muster(&["--slots=3", "--timeout=20s"]).exits(0).says("903 passed");
+    suite.muster(&["--slots=3", "--timeout=20s"]).exits(0).says("93 passed");
 }

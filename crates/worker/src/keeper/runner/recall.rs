@@ -17,7 +17,9 @@ impl Keeper {
     /// Returns the time at which the runner loses the tests that it has not begun; `None` if it keeps them.
     pub(super) fn recall_due_ms(&self, runner: &Runner) -> Option<u64> {
         let current = runner.current.first()?;
-        if runner.at.is_none() || runner.fed.is_empty() || runner.recalled || runner.wants || runner.stopping {
+        // A `want` that has crossed its answer may be from an earlier test.
+        let is_ending = runner.wants && runner.holds_since_ms.is_some();
+        if runner.at.is_none() || runner.fed.is_empty() || runner.recalled || is_ending || runner.stopping {
             return None;
         }
         if !runner.catch_up.tokens.is_empty() {
