@@ -12,6 +12,7 @@ import os
 import resource
 import select
 import signal
+import sys
 import time
 import zlib
 from typing import TYPE_CHECKING, Any
@@ -93,8 +94,8 @@ class Copy:
             _poll().poll(POLL_MS)
         if not self.has_been_made():
             return False
-        with contextlib.suppress(OSError):
-            _close(_open(f"{self.directory}/{SINGLE}{self.prefix}", os.O_WRONLY | os.O_CREAT, 0o600))
+        with contextlib.suppress(OSError), _FileIO(f"{self.directory}/{SINGLE}{self.prefix}", "w") as file:
+            file.write(self.name.encode("utf-8", "replace"))
         return True
 
     def is_taken(self) -> bool:
@@ -108,6 +109,18 @@ class Copy:
     def may_disturb(self, item: pytest.Item) -> bool:
         """Whether the test may have met the server or the database of another copy."""
         return self.may_be_shared and self.name in getattr(item, "fixturenames", ()) and bool(self.others())
+
+
+def explain(directory: str) -> None:
+    """In the template: says why slots were idle."""
+    with contextlib.suppress(OSError):
+        for name in sorted(name for name in _listdir(directory) if name.startswith(SINGLE))[: limits.LEFT_TOLD_MAX]:
+            with _FileIO(f"{directory}/{name}") as file:
+                fixture = file.readall().decode("utf-8", "replace")
+            sys.stderr.write(
+                f"muster: the fixture {fixture} worked in one slot and failed in another, so fewer slots were used.\n"
+                "        To use all, give each slot its own port or directory, for example with worker_id.\n"
+            )
 
 
 def end_stuck(directory: str) -> None:

@@ -54,6 +54,7 @@ class Template:
             kind = message.get("type")
             if kind == "finish":
                 monitor.explain()
+                copies.explain(self.context.directory)
                 self.finish(*records(self.session.config, self.context.directory))
                 return None
             if kind == "serve":

@@ -43,6 +43,7 @@ def second_result(suite, keeper, refusal, scope="session", more=""):
 def test_session_fixture_works_in_another_runner(suite, keeper, refusal):
     result = second_result(suite, keeper, refusal)
     assert (result["outcome"], result.get("stop")) == ("elsewhere", None)
+    assert "the fixture shop worked in one slot" in keeper.finish()[1]
 
 
 def test_setup_that_waits_for_ever_gives_way(suite, keeper):
