@@ -50,7 +50,7 @@ def test_a_new_process_rules_out_other_writers(check):
 
 def test_a_file_that_no_program_has_read_is_no_repair(check, tmp_path):
     result = check("hasattr(sys, 'shop') or FILE.write_text('screenshot'); subprocess.call('true'); sys.shop", first="sys.shop = 1")()
-    assert result["outcome"] == ("failed" if os.statvfs(tmp_path).f_flag & os.ST_NOATIME else "passed")
+    assert result["outcome"] == ("failed" if os.statvfs(tmp_path).f_flag & getattr(os, "ST_NOATIME", 1024) else "passed")
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# Tests the pytest plugin with the oldest and the newest Python, and with PyPy. They come from conda-forge, with micromamba.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+homes=$(realpath -m "${CARGO_TARGET_DIR:-target}/test-interpreters")
+cd crates/frameworks/python/tests
+export PYTEST_DISABLE_PLUGIN_AUTOLOAD=1
+
+# with PACKAGE TESTS...
+with() {
+    local home=$homes/${1/=/-}
+    [ -x "$home/bin/python" ] || micromamba create -q -y -p "$home" -c conda-forge "$1" pip
+    "$home/bin/python" -m pip --quiet --disable-pip-version-check install pytest pytest-xdist pytest-benchmark
+    "$home/bin/python" -m pytest -q -p no:cacheprovider -p xdist -n 2 "${@:2}"
+}
+
+# These parts read bytecode, which changes with each version.
+for package in python=3.9 python=3.15; do
+    with "$package" test_fixed_files.py test_leaks.py test_leaks_through_code.py test_order.py test_together.py
+done
+with pypy test_repairs.py
