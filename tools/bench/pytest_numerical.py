@@ -1,0 +1,66 @@
+#!/usr/bin/env python3
+"""Runs artificial suites whose libraries have thread pools: with pytest, pytest-xdist and muster, on all processors.
+
+    tools/bench/pytest_numerical.py [--muster PATH] [--rounds 3] [--work DIR] [SUITE ...]
+
+Prints the shortest time of each, without history. Needs Python with venv, and PyPI (the first time).
+"""
+
+import math
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import common
+import measured
+import suites
+from made import Place
+
+LIMIT_S = 60
+COLUMNS = ("pytest", "pytest-xdist", "muster")
+SOLVE = "a = numpy.random.rand(150, 150)\n    for _ in range({}): numpy.linalg.solve(a @ a.T + numpy.eye(150), a)"
+FIT = "a = numpy.random.rand(1000, 10)\n    sklearn.ensemble.HistGradientBoostingRegressor(max_iter=20).fit(a, a.sum(1))"
+GROUP = "for _ in range(20): pandas.DataFrame({'a': numpy.arange(10_000) % 7, 'b': 1.0}).groupby('a').sum()"
+# The imports, the number of tests, and their body.
+SUITES = {
+    "numpy-short": ("numpy", 200, SOLVE.format(50)),
+    "numpy-long": ("numpy", 4, SOLVE.format(2500)),
+    "scikit-learn": ("numpy, sklearn.ensemble", 100, FIT),
+    "pandas": ("numpy, pandas", 200, GROUP),
+}
+
+
+def run(place: Place, at: Path, argv: list[str]) -> float:
+    """Wall time in seconds; infinite if it was stopped at the limit."""
+    log = place.work / "log.txt"
+    shutil.rmtree(place.work / "state", ignore_errors=True)
+    ended = measured.run(argv, at, place.env, log, LIMIT_S)
+    if ended.code:
+        sys.exit(f"{at.name}, {argv[:2]}: exit code {ended.code}:\n{log.read_text()[-2000:]}")
+    return math.inf if ended.code is None else ended.wall_s
+
+
+def measure(place: Place, name: str, rounds: int) -> None:
+    imports, tests, body = SUITES[name]
+    text = f"import pytest, {imports}\n@pytest.mark.parametrize('number', range({tests}))\ndef test_work(number):\n    {body}\n"
+    at, plain = place.make(name, {"test_0.py": text}), [str(place.python), "-m", "pytest", "-q"]
+    commands = plain, [*plain, f"-n{len(os.sched_getaffinity(0))}"], [place.muster, "run", "--python", str(place.python)]
+    times = [[run(place, at, argv) for argv in commands] for _ in range(rounds)]
+    cells = (f"{seconds:.2f}" if seconds < math.inf else f"over {LIMIT_S}" for seconds in map(min, zip(*times, strict=True)))
+    print(f"| {name} | {' | '.join(cells)} |", flush=True)
+
+
+def main() -> None:
+    options = common.parser(__doc__ or "", "numerical")
+    options.add_argument("--rounds", type=int, default=3)
+    args = common.parse(options, SUITES)
+    place = Place(args.work, args.muster)
+    suites.python_with(args.work, suites.XDIST, "scikit-learn", "pandas", "pyarrow")
+    print(f"| suite | {' | '.join(COLUMNS)} |\n|{'---|' * 4}")
+    for name in args.suites:
+        measure(place, name, args.rounds)
+
+
+if __name__ == "__main__":
+    main()
