@@ -8,6 +8,8 @@ from __future__ import annotations
 import ast
 import inspect
 import textwrap
+import tokenize
+import warnings
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import gathering, state
@@ -85,8 +87,11 @@ def gives_empty(function: FunctionType) -> bool:
 def nodes_of(function: Callable[..., object]) -> list[ast.AST]:
     """Empty if the source is not available."""
     try:
-        return list(ast.walk(ast.parse(textwrap.dedent(inspect.getsource(function)))))
-    except (OSError, SyntaxError):
+        with warnings.catch_warnings():
+            # pytest has already shown those about the syntax.
+            warnings.simplefilter("ignore")
+            return list(ast.walk(ast.parse(textwrap.dedent(inspect.getsource(function)))))
+    except (OSError, SyntaxError, ValueError, tokenize.TokenError):
         return []
 
 

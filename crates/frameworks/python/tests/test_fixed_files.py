@@ -81,3 +81,17 @@ def test_n_divides_large_groups(suite, keeper, option, count, wanted):
     suite(test_a=text, test_b=text)
     keeper.load(option)
     assert {row["mark"] for row in keeper.rows()} == wanted
+
+
+def test_reading_a_source_prints_no_warning(suite, keeper):
+    suite(test_a=r"def test_0(): open('rates.csv', 'w').write('\d')")
+    keeper.load(env={"PYTHONWARNINGS": "always"})
+    assert "<unknown>" not in keeper.finish()[1]
+
+
+def test_generated_code_may_name_any_source(suite, keeper):
+    code = "def test_0(): open('rates.csv', 'w')"
+    text = f"exec(compile({code!r}, 'shop.txt', 'exec'))"
+    suite(**{"shop.txt": "def test_0(\n"}, test_a=text, test_b=text)
+    keeper.load()
+    assert [row["mark"] for row in keeper.rows()] == ["order"] * 2
