@@ -39,6 +39,11 @@ def was_read(path: str) -> bool:
         return False
 
 
+def opens_to_read(mode: object, flags: int) -> bool:
+    """With a mode, PyPy's flags are wrong."""
+    return "r" in mode or ("+" in mode and "w" not in mode) if type(mode) is str else not flags & (os.O_WRONLY | os.O_TRUNC)
+
+
 def looked_for(item: pytest.Item) -> set[str]:
     """Paths that a test names, if it asks whether something exists. Python has no event for that question."""
     function = gathering.function_of(item)
@@ -101,7 +106,7 @@ class Repairs:
     def note_event(self, event: str, arguments: tuple[Any, ...]) -> None:
         if event in STARTS:
             self.has_child = True
-        elif event == "open" and self.reports and type(arguments[0]) is str and not arguments[2] & (os.O_WRONLY | os.O_TRUNC):
+        elif event == "open" and self.reports and type(arguments[0]) is str and opens_to_read(*arguments[1:3]):
             with contextlib.suppress(OSError):
                 path = arguments[0] if arguments[0].startswith("/") else f"{_getcwd()}/{arguments[0]}"
                 if path.startswith(self.roots) and IGNORED.isdisjoint(path.split("/")) and self.is_of_failure(path):
@@ -122,8 +127,7 @@ class Repairs:
         # A sign of a collision is stronger evidence than a name in the test.
         if not self.collided:
             self.found.update(filter(self.is_of_failure, looked_for(item)))
-        # PyPy does not report every file that is opened.
-        if self.has_child or sys.implementation.name != "cpython":
+        if self.has_child:
             self.found.update(path for root in self.roots for path in files_below(root) if self.is_of_failure(path) and was_read(path))
         if changed := self.inputs.changed_later():
             sys.stderr.write(f"muster: this test passes now, but a later test has changed {changed}. So its failure counts.\n")
