@@ -89,11 +89,16 @@ fn find(marks: Marks) -> io::Result<Found> {
     for pid in procfs::pids()?.into_iter().filter(|pid| *pid != own) {
         if !marks.fit(pid) {
             found.hidden |= procfs::is_hidden(pid);
-            continue;
+            // An exec may have ended between these two reads.
+            if !marks.fit(pid) {
+                continue;
+            }
         }
         // Checks again through a handle, because another process could have got the same number.
-        if let Some(handle) = Handle::of(pid).filter(|_| marks.fit(pid)) {
-            found.processes.push((pid, handle));
+        match Handle::of(pid).filter(|_| marks.fit(pid)) {
+            Some(handle) => found.processes.push((pid, handle)),
+            // It may have begun an exec since then.
+            None => found.hidden = true,
         }
     }
     Ok(found)
