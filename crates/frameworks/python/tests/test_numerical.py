@@ -14,7 +14,10 @@ import os, time, numpy, pytest, threadpoolctl
 ALL, SQUARE = BLAS.num_threads, numpy.ones((400, 400))
 def multiply_until(is_done):
     while not is_done(): SQUARE @ SQUARE
-def test_heavy(): multiply_until(lambda: time.process_time() - time.thread_time() > 0.2 or BLAS.num_threads < ALL)
+def test_heavy():
+    keeps_all = os.getenv("OPENBLAS_NUM_THREADS") or os.path.exists("is a check")
+    multiply_until(lambda: BLAS.num_threads < ALL or (keeps_all and time.process_time() - time.thread_time() > 0.2))
+    open("is a check", "w").close()
 def test_has_all(): assert BLAS.num_threads == ALL
 """
 
