@@ -114,7 +114,7 @@ def test_slow(n): meet('slow', n)
 ";
 
 #[test]
-fn slots_keep_their_fixtures_for_tests_that_turn_out_slow() {
+fn slow_tests_spread_despite_session_fixtures() {
     let Some(suite) = Suite::new(&[("test_a.py", MEETING_AT_THE_END)]) else { return };
     suite.muster(&["--slots=3", "--timeout=20s"]).exits(0).says("93 passed");
 }

@@ -23,7 +23,6 @@ WRITING = frozenset(("write_text", "write_bytes", "unlink", "rmtree", "sqlite3")
 COPYING = frozenset(("copy", "copy2", "copyfile", "move", "rename"))
 OPENING = WRITING | COPYING | {"open", "FileHandler", "basicConfig"}
 CHANGING = OPENING | {"touch", "remove"}
-MODES, OTHER_MODES = frozenset(("w", "wb", "w+", "wt")), frozenset(("a", "ab", "a+", "r+", "r+b"))
 # Code that mentions one of these probably has a directory of its own.
 PRIVATE = re.compile(r"tmp|(?<!at)temp(?!late)|isolated|chdir|pytester|testdir|worker|^fs$|mock|(?<!dis)patch", re.IGNORECASE)
 BACKUP = re.compile(r"[._-](bak|backup|orig|old|save|saved)$")
@@ -52,7 +51,7 @@ def overwrites(function: FunctionType, texts: set[str]) -> bool:
         return False
     # With two processes, the second backup would be of the first one's changes, and the user's file would be lost.
     backs_up = not COPYING.isdisjoint(names) and any(map(BACKUP.search, texts))
-    return backs_up or not (WRITING.isdisjoint(names) and MODES.isdisjoint(texts))
+    return backs_up or not (WRITING.isdisjoint(names) and scratch.OVERWRITING_MODES.isdisjoint(texts))
 
 
 def overwritten_by(function: FunctionType, item: pytest.Function) -> set[str]:
@@ -68,8 +67,8 @@ def changed_by(function: FunctionType) -> set[str]:
     if CHANGING.isdisjoint(names) or is_private(function):
         return set()
     texts = stores.texts_of(function) - {function.__code__.co_filename}
-    appends, removes = "open" in names and not OTHER_MODES.isdisjoint(texts), "os" in names and "remove" in names
-    if not (appends or removes or "touch" in names or overwrites(function, texts)):
+    writes, removes = "open" in names and not scratch.WRITING_MODES.isdisjoint(texts), "os" in names and "remove" in names
+    if not (writes or removes or "touch" in names or overwrites(function, texts)):
         return set()
     # A name without an extension must be in a directory that exists.
     folders = ("", os.path.dirname(function.__code__.co_filename))

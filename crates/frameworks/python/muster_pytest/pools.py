@@ -92,8 +92,8 @@ class Share:
         self.main_s, self.others_s, self.native_s = main_s, others_s, native_s
         return found
 
-    def adjust(self, *_signal: object) -> None:
-        """Python calls a signal handler between two operations of OpenBLAS, never inside one."""
+    def adjust(self, *_: object) -> None:
+        """Also a signal handler. Python never calls one while the main thread is inside OpenBLAS."""
         if self.is_off or self.is_adjusting:
             return
         self.is_adjusting = True

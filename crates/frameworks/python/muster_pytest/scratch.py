@@ -27,7 +27,8 @@ OF_ALL = frozenset(("unlink", "remove", "rmtree", "move", "rename"))
 OF_SECOND = frozenset(("copy", "copy2", "copyfile"))
 UNCLEAR = frozenset(("sqlite3", "FileHandler", "basicConfig"))
 MODULES = frozenset(("os", "shutil", "io", "codecs", "gzip", "pathlib"))
-MODES = frozenset(("w", "wb", "w+", "wt", "a", "ab", "a+", "r+", "r+b"))
+OVERWRITING_MODES = frozenset(("w", "wb", "w+", "wt"))
+WRITING_MODES = OVERWRITING_MODES | {"a", "ab", "a+", "r+", "r+b"}
 # The root of a path that does not begin with an argument.
 UNKNOWN = ""
 
@@ -63,7 +64,7 @@ def may_be_mode(argument: ast.expr, receiver: ast.expr) -> bool:
 
 
 def is_writing(mode: ast.expr | None) -> bool:
-    return isinstance(mode, ast.Constant) and mode.value in MODES
+    return isinstance(mode, ast.Constant) and mode.value in WRITING_MODES
 
 
 def beginning(path: ast.expr | None) -> str:
