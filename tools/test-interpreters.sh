@@ -14,8 +14,9 @@ with() {
     "$home/bin/python" -m pytest -q -p no:cacheprovider -p xdist -n 2 "${@:2}"
 }
 
-# These parts read bytecode, which changes with each version.
+# These parts read bytecode or private attributes, which change with each version.
 for package in python=3.9 python=3.15; do
-    with "$package" test_fixed_files.py test_leaks.py test_leaks_through_code.py test_order.py test_together.py
+    with "$package" test_fixed_files.py test_leaks.py test_leaks_through_code.py test_order.py test_together.py \
+        test_event_loops.py -k 'not twisted'
 done
 with pypy test_repairs.py

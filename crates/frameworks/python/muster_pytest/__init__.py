@@ -38,6 +38,7 @@ run: tests may have changed either.
     template.py     forks runners; at the end is their controller
     forking.py      whether forking is safe, and forking
     opened.py       what the suite has opened while it was loaded
+    event_loops.py  ... such as idle event loops, which each runner renews
     threads.py      ... and which threads it has started
     heap.py         finds its objects, such as files with buffered data
     owners.py       plugins that have started a process or made a file

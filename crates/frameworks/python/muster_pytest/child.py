@@ -141,7 +141,7 @@ def become_runner(session, context, workerinput):
     config = session.config
     os.setpgid(0, 0)
     forget_exits()
-    config.pluginmanager.get_plugin("muster").watch.opened.reopen_read_files()
+    config.pluginmanager.get_plugin("muster").watch.opened.unshare()
     environment.give_slot(context)
     capture.move(config, context.stdio)
     config.option.dist = "no"

@@ -13,7 +13,10 @@ import stat
 import sys
 from collections.abc import Iterator
 
+from muster_pytest.event_loops import IdleLoops
+
 SQLITE = b"SQLite format 3\0"
+EPOLL = "eventpoll"
 # As the kernel writes it: of TCP the state, of a local socket a flag.
 LISTENING = "0A"
 ACCEPTS = 0x10000
@@ -30,6 +33,7 @@ class Opened:
     def __init__(self) -> None:
         self.before = set(filter(None, map(identity, descriptors())))
         self.memory_before = shared_memory()
+        self.loops: IdleLoops | None = None
 
     def note_own(self, descriptor: int) -> None:
         """This one is muster's or pytest's, not the suite's."""
@@ -51,17 +55,22 @@ class Opened:
 
     def shared(self) -> Iterator[str]:
         """What forked processes would disturb one another with, in words."""
+        found = {}
         for descriptor in descriptors():
             known = identity(descriptor)
             if known is not None and known not in self.before and descriptor != tracker():
-                what = describe(descriptor, known[2])
-                if what:
-                    yield what
+                found[descriptor] = describe(descriptor, known[2])
+        if EPOLL in found.values():
+            self.loops = IdleLoops()
+        renewed = self.loops.descriptors() if self.loops else set()
+        yield from (what for descriptor, what in found.items() if what and descriptor not in renewed)
         if shared_memory() - self.memory_before:
             yield "shared memory or a lock of multiprocessing"
 
-    def reopen_read_files(self) -> None:
-        """In a forked process: gives each file that the suite only reads a position of its own."""
+    def unshare(self) -> None:
+        """In a forked process: renews idle event loops, and gives each file that the suite only reads a position of its own."""
+        if self.loops:
+            self.loops.renew()
         for descriptor in descriptors():
             known = identity(descriptor)
             is_file = known is not None and known not in self.before and (stat.S_ISREG(known[2]) or stat.S_ISDIR(known[2]))

@@ -20,8 +20,9 @@ _listdir, _getpid, _poll, _FileIO = os.listdir, os.getpid, select.poll, io.FileI
 _enumerate = threading.enumerate
 TICKS = os.sysconf("SC_CLK_TCK")
 POLL_MS = 10
-# pyarrow, and so pandas, starts this one. After a fork, jemalloc does its work without it.
-DISPENSABLE = b"jemalloc_bg_thd"
+# pyarrow, and so pandas, starts the first. After a fork, jemalloc does its work without it.
+# The second deletes the files of a polars query that exceeds the memory. The next import of polars deletes them, too.
+DISPENSABLE = (b"jemalloc_bg_thd", b"polars-ooc-clea")
 
 
 class Status(NamedTuple):
@@ -52,7 +53,7 @@ def native() -> list[Status]:
 
 
 def needed() -> list[Status]:
-    return [thread for thread in native() if thread.name != DISPENSABLE]
+    return [thread for thread in native() if thread.name not in DISPENSABLE]
 
 
 def lasting() -> list[Status]:

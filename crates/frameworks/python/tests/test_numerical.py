@@ -53,6 +53,13 @@ def test_libraries_of_pandas_work_after_a_fork(suite, keeper):
     assert [result["outcome"] for result in keeper.fork().run(*names)] == ["passed"] * 2
 
 
+@pytest.mark.parametrize("loading", ["", "test_0()"])
+def test_polars_is_forked_until_its_pool_runs(suite, keeper, loading):
+    suite(test_a=f"import polars\ndef test_0(): assert polars.LazyFrame(dict(a=[2, 1])).sort('a').collect()[0, 0] == 1\n{loading}")
+    assert keeper.share(slots=1)[0] == 0
+    assert (keeper.said("done")["fork"], keeper.results["test_a.py::test_0"]["outcome"]) == (not loading, "passed")
+
+
 def test_other_threads_beside_them_forbid_a_fork(suite, keeper):
     suite(test_a="import _thread, time, numexpr, pyarrow\n_thread.start_new_thread(time.sleep, (60,))\ndef test_0(): pass")
     keeper.load()
