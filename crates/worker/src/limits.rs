@@ -124,6 +124,10 @@ pub(crate) const STRETCH_LOW: usize = 1;
 pub(crate) const STRETCH_AHEAD_FACTOR: u64 = 4;
 /// The runner that takes over the end of the list gets half of the work, and one of this many parts more.
 pub(crate) const STRETCH_LEAD_PARTS: u64 = 16;
+/// A test or whole group is long if it takes at least one of this many parts of a runner's share, and [`STRETCH_LONG_US`].
+pub(crate) const STRETCH_LONG_PARTS: u64 = 4;
+/// Shortest test or whole group that is worth a new process, if it would end last.
+pub(crate) const STRETCH_LONG_US: u64 = 100_000;
 /// Most work that other slots leave to a runner which would repeat it to check a failure.
 pub(crate) const CATCH_UP_US_MAX: u64 = 5_000_000;
 /// Time that a test may hold up those behind it in its runner, if another slot could run them.

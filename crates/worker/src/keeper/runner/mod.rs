@@ -13,6 +13,7 @@ mod doubt;
 mod elsewhere;
 mod ends;
 mod feed;
+mod gap;
 mod hub;
 mod interrupted;
 mod limit;

@@ -2,19 +2,17 @@
 //!
 //! A runner executes the suite in the listed order, as the framework itself does. A runner that is new, or that reaches
 //! tests another runner has begun, takes over part of the largest remaining stretch. The part is chosen so that both
-//! runners finish at the same time. So no runner waits, there are few cuts, and a test that takes longer than a fair
-//! share begins a part. Going back in the list costs a new process, so parts that lie ahead are preferred.
+//! runners finish at the same time. So no runner waits, and there are few cuts. A long test or class that would end
+//! after all others begins a part. Going back in the list costs a new process, so parts that lie ahead are preferred.
 
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::Bound::{Excluded, Unbounded};
 
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::Start;
 
-use crate::limits::{
-    CATCH_UP_US_MAX, STRETCH_AHEAD_FACTOR, STRETCH_CUT_US, STRETCH_LEAD_PARTS, STRETCH_TESTS_MAX,
-    STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US,
-};
+use super::gap::Gap;
+use crate::limits::{STRETCH_AHEAD_FACTOR, STRETCH_TESTS_MAX, STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US};
 
 /// Tests of a suite that no runner has yet, by their position in the listing. Tests of a group that stays whole follow
 /// each other.
@@ -51,7 +49,7 @@ impl Pace {
     }
 
     /// Returns true if both tests belong to one group that is never divided.
-    fn together(&self, one: u32, other: u32) -> bool {
+    pub(super) fn together(&self, one: u32, other: u32) -> bool {
         one == other && one > 0 && (self.groups_pinned || one >= WHOLE_GROUP_MIN)
     }
 }
@@ -79,73 +77,23 @@ fn going_on(waiting: &Waiting, own: Stand, others: &[Stand]) -> Option<u64> {
     (!is_anothers).then_some(*next)
 }
 
-/// Consecutive waiting tests, and the runner that would reach them.
-struct Gap<'a> {
-    owner: Option<Stand>,
-    tests: Vec<(u64, &'a Start)>,
-}
-
 /// Returns the first test of the best part of a gap to take over.
 fn taking_over(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Option<u64> {
     let last = others.iter().filter_map(|other| other.at).max();
     // Runners that have no test yet will divide the part again.
     let parts = 2 + others.iter().filter(|other| other.at.is_none()).count() as u64;
-    let cut = |gap: Gap<'_>| gap.cut(pace, parts, parts == 2 && gap.owner.is_some_and(|owner| owner.at == last));
+    let gaps = Gap::all(waiting, others, pace);
+    let part = |gap: &Gap| gap.part(parts, parts == 2 && gap.owner.is_some_and(|owner| owner.at == last));
     let worth = |us: u64, from: u64| if Some(from) > own.at { us * STRETCH_AHEAD_FACTOR } else { us };
-    let cuts = gaps(waiting, others, pace).into_iter().filter_map(cut);
-    cuts.max_by_key(|(us, from)| (worth(*us, *from), u64::MAX - from)).map(|(_, from)| from)
-}
-
-/// Leaves out the rest of a group that stays with its runner. Idle slots ask after every test, so walking through it would
-/// take quadratic time.
-fn gaps<'a>(waiting: &'a Waiting, others: &[Stand], pace: Pace) -> Vec<Gap<'a>> {
-    let mut stands: Vec<Stand> = others.iter().filter(|other| other.at.is_some()).copied().collect();
-    stands.sort_by_key(|stand| stand.at);
-    let owners = std::iter::once(None).chain(stands.iter().copied().map(Some));
-    let ends = stands.iter().filter_map(|stand| stand.at).map(Included).chain([Unbounded]);
-    let gap = |(owner, end): (Option<Stand>, _)| {
-        let tests = waiting.range((owner.and_then(|owner| owner.at).map_or(Unbounded, Excluded), end));
-        let edges = [tests.clone().next()?.1, tests.clone().next_back()?.1];
-        let stays = owner.is_some_and(|owner| edges.iter().all(|start| pace.together(owner.group, start.group)));
-        (!stays).then(|| Gap { owner, tests: tests.map(|(index, start)| (*index, start)).collect() })
-    };
-    owners.zip(ends).filter_map(gap).collect()
-}
-
-impl Gap<'_> {
-    /// Returns the amount of work to take over, and the place to begin. It is all work if no other runner comes to it,
-    /// otherwise all but one of `parts` equal parts. A cut between two files is better than one between two
-    /// groups. A cut between two tests is the last choice.
-    fn cut(&self, pace: Pace, parts: u64, is_last: bool) -> Option<(u64, u64)> {
-        let all_us: u64 = self.tests.iter().map(|(_, start)| pace.of(start)).sum();
-        let Some(owner) = self.owner else { return Some((all_us.max(1), self.tests.first()?.0)) };
-        let lead_us = (all_us + owner.busy_us) / STRETCH_LEAD_PARTS;
-        // The runner at the end of the list should finish last, because it can only go back.
-        let can_balance_later = is_last && self.tests.iter().all(|(_, start)| pace.of(start) <= lead_us);
-        let keeps_us = (all_us + owner.busy_us) / parts - if can_balance_later { lead_us } else { 0 };
-        // The owner of the gap is usually in the file of the next test.
-        let mut file = self.tests.first().map(|(_, start)| file_of(start));
-        let (mut before_us, mut group, mut opening_us) = (owner.busy_us, owner.group, owner.opening_us);
-        let mut best: Option<(u64, u64, u64)> = None;
-        for (index, start) in &self.tests {
-            let divides = [group > 0 && group == start.group, file == Some(file_of(start))];
-            let worse_us =
-                divides.iter().filter(|divides| **divides).count() as u64 * (all_us / 4 / parts + STRETCH_CUT_US);
-            if group != start.group {
-                opening_us = pace.of(start);
-            }
-            // Another runner repeats the setup of the group. The owner may reach the test in about that time.
-            let setup_us = if divides[0] { opening_us.saturating_sub(pace.of(start)) } else { 0 };
-            let off_us = before_us.abs_diff(keeps_us) + worse_us + setup_us;
-            let is_repeated = index_of(start) < owner.goal && all_us <= CATCH_UP_US_MAX;
-            let helps = setup_us + setup_us / 2 <= before_us && !pace.together(group, start.group) && !is_repeated;
-            if helps && best.is_none_or(|(least, ..)| off_us < least) {
-                best = Some((off_us, all_us + owner.busy_us - before_us, *index));
-            }
-            (before_us, group, file) = (before_us + pace.of(start), start.group, Some(file_of(start)));
-        }
-        best.map(|(_, us, from)| (us, from))
+    let (_, from) = gaps.iter().filter_map(part).max_by_key(|(us, from)| (worth(*us, *from), u64::MAX - from))?;
+    if last.is_none() {
+        // The first runner keeps the listed order, so its failures need no check.
+        return Some(from);
     }
+    let all_us: u64 = gaps.iter().map(|gap| gap.us).chain(others.iter().map(|other| other.busy_us)).sum();
+    let share_us = all_us / (others.len() as u64 + 1);
+    let late = gaps.iter().flat_map(|gap| gap.late_blocks(share_us, from));
+    Some(late.max_by_key(|(us, from)| (*us, u64::MAX - from)).map_or(from, |(_, from)| from))
 }
 
 pub(super) fn run_of(start: &Start) -> u64 {
@@ -183,6 +131,7 @@ fn batch(waiting: &Waiting, from: u64, others: &[Stand], pace: Pace) -> Vec<u64>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::CATCH_UP_US_MAX;
 
     const KNOWN: Pace = Pace { average_us: 1_000, groups_pinned: false };
 
@@ -217,6 +166,29 @@ mod tests {
         assert_eq!(first(&even(100, |_| 0), Stand::default(), &[at(0, 0)]), Some(44));
         let long_last = suite(&[(0, 1_000, 0), (1, 1_000, 0), (2, 1_000, 0), (3, 90_000, 0)]);
         assert_eq!(first(&long_last, Stand::default(), &[at(0, 0)]), Some(3));
+    }
+
+    /// 100 tests of 20 ms, but these take `long_us` each and belong to `group`.
+    fn with_long(long: std::ops::Range<u64>, long_us: u64, group: u32) -> Waiting {
+        let test = |index| if long.contains(&index) { (index, long_us, group) } else { (index, 20_000, 0) };
+        suite(&(1..100).map(test).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn long_test_or_class_does_not_end_last() {
+        let (new, begun) = (Stand::default(), [at(0, 20_000)]);
+        assert_eq!(first(&with_long(45..46, 1_500_000, 0), new, &begun), Some(45));
+        assert_eq!(first(&with_long(40..50, 150_000, WHOLE_GROUP_MIN), new, &begun), Some(40));
+        let coming = [at(0, 20_000), new, new, new];
+        assert_eq!(first(&with_long(90..91, 600_000, 0), new, &coming), Some(90));
+    }
+
+    #[test]
+    fn long_test_that_ends_in_time_is_no_cut() {
+        let (new, begun) = (Stand::default(), [at(0, 20_000)]);
+        assert_eq!(first(&with_long(5..6, 500_000, 0), new, &begun), Some(30));
+        assert_eq!(first(&with_long(70..71, 500_000, 0), new, &begun), Some(54));
+        assert_eq!(first(&with_long(90..91, 9_000_000, 0), new, &[new]), Some(1), "the first runner");
     }
 
     #[test]
