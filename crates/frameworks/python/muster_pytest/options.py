@@ -21,6 +21,9 @@ REFUSED = (
     ("usepdb", "--pdb"),
     ("trace", "--trace"),
     ("looponfail", "--looponfail"),
+    # Of pytest-deadfixtures, which would report muster's fixtures as unused.
+    ("deadfixtures", "--dead-fixtures"),
+    ("showrepeated", "--dup-fixtures"),
 )
 # Attribute, what it is when unused, and how the user knows it: pytest-xdist's, where it is not installed.
 DISTRIBUTION = (

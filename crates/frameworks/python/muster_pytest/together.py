@@ -21,6 +21,7 @@ from muster_pytest import (
     order,
     records,
     scratch,
+    stores,
 )
 
 if TYPE_CHECKING:
@@ -41,6 +42,7 @@ SHARING = (
 BEGINS = ("pytest_configure", "pytest_sessionstart")
 ENDS = ("pytest_sessionfinish", "pytest_unconfigure")
 HARVESTS = frozenset(("session_results_dct", "session_results_df"))
+BEFORE_TEST = ("pytest_runtest_setup", "pytest_runtest_call")
 WITH_NEXT_TEST = ("pytest_runtest_protocol", "pytest_runtest_teardown")
 # Options of pytest-benchmark that ask for its times.
 MEASURING = ("only", "enable", "json", "save", "autosave", "compare", "histogram")
@@ -62,6 +64,7 @@ def reason(session: pytest.Session, wants_workers: bool = False) -> str:
         or of_timer()
         or loops.wrapping(session.config)
         or of_last_test(session.config)
+        or ("" if wants_workers else of_failures(session))
         or of_gathering(session, wants_workers)
         or of_junit(session.config)
         or of_locks(session)
@@ -77,6 +80,17 @@ def of_gathering(session: pytest.Session, wants_workers: bool) -> str:
     if found and muster:
         # Each worker of pytest-xdist runs those hooks on its part, but a forked runner would not.
         muster.watch.against = found
+    return ""
+
+
+def of_failures(session: pytest.Session) -> str:
+    """Each process counts only its own failures."""
+    hooks = (hook.function for name in BEFORE_TEST for hook in getattr(session.config.hook, name).get_hookimpls())
+    fixtures = (definition.func for _, definition in records.fixtures(session.items))
+    for function in filter(None, map(gathering.unwrap, (*hooks, *fixtures))):
+        code = function.__code__
+        if "testsfailed" in code.co_names and not stores.SKIPS.isdisjoint(code.co_names) and gathering.is_own(function):
+            return f"{code.co_name} in {os.path.basename(code.co_filename)} skips tests after a failure of any other"
     return ""
 
 

@@ -71,3 +71,10 @@ def test_a_suite_without_pytests_cache_runs(suite, keeper):
     keeper.run_all("-p", "no:cacheprovider")
     assert keeper.finish() == (0, "")
     assert not suite.folder.joinpath(".pytest_cache").exists()
+
+
+@pytest.mark.parametrize(("option", "dest"), [("--dead-fixtures", "deadfixtures"), ("--dup-fixtures", "showrepeated")])
+def test_reports_about_fixtures_are_left_to_pytest(suite, keeper, option, dest):
+    suite(conftest=f"def pytest_addoption(parser): parser.addoption({option!r}, dest={dest!r}, action='store_true')", test_a="")
+    keeper.load(option)
+    assert f"run `pytest {option}`" in keeper.said("failed")["message"]

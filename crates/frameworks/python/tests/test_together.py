@@ -315,3 +315,16 @@ def test_benchmarks_are_plain_tests_in_workers(suite, keeper, option):
     suite(test_a=BENCHMARK, test_b=BENCHMARK)
     assert keeper.share("-p", "benchmark", option, env={"MUSTER_SLOTS": "2"})[0] == 0
     assert [result["outcome"] for result in keeper.results.values()] == ["passed"] * 2
+
+
+@pytest.mark.parametrize(
+    ("begin", "action", "name"),
+    [
+        ("@pytest.fixture(autouse=True)\ndef stop(request):", "pytest.skip()", "stop"),
+        ("def pytest_runtest_setup(item, request=None):", "pytest.xfail()", "pytest_runtest_setup"),
+        ("@pytest.fixture(autouse=True)\ndef screenshot(request):", "print()", ""),
+    ],
+)
+def test_skipping_after_any_failure(reason, begin, action, name):
+    found = reason(conftest=f"import pytest\n{begin}\n    if request.session.testsfailed: {action}\n", test_a=TEST)
+    assert found == (name and f"{name} in conftest.py skips tests after a failure of any other")
