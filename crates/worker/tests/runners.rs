@@ -84,6 +84,22 @@ fn each_slot_has_its_own_process() {
     }
 }
 
+/// The other runner would have to go back for such a test, which costs a new process.
+#[test]
+fn busy_runner_takes_over_no_tests() {
+    let mut keeper = keeper(2, "batch");
+    let slow = |keeper: &Keeper, token, item| Start { expected_us: 60_000_000, ..test(keeper, token, item) };
+    keeper.begin(slow(&keeper, 1, "a hang"));
+    keeper.started();
+    let idle = pid_of(&run(&mut keeper, 2, "a pass"));
+    keeper.begin_all((3..40).map(|token| slow(&keeper, token, "a pass")).collect());
+    keeper.send(keeper_request::Kind::Drained(RunDrained { run: RUN }));
+    for token in 3..40 {
+        let exited = keeper.exited();
+        assert_eq!((exited.token, pid_of(&exited)), (token, idle));
+    }
+}
+
 /// A runner holds the resources of its tests. An idle runner ends when another attempt needs them.
 #[test]
 fn gpu_tests_see_only_their_own_gpus() {

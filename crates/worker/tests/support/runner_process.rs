@@ -124,7 +124,8 @@ fn fork_runner(own: &Own, told: &Value) {
         }
     }
     let number = |name: &str| told[name].as_u64().expect("a number");
-    runner(&Own { id: number("id"), slot: number("slot"), socket: own.socket.clone(), key: own.key.clone() });
+    let own = Own { id: number("id"), slot: number("slot"), socket: own.socket.clone(), key: own.key.clone() };
+    if std::env::args().any(|word| word == "batch") { batch_runner(&own) } else { runner(&own) }
 }
 
 fn runner(own: &Own) {

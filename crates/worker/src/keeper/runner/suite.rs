@@ -117,8 +117,8 @@ impl Keeper {
         }
         let Some(runner) = &self.slots[slot].runner else { return true };
         let goes_on = next.first().copied() == self.following(runner);
-        if !goes_on && !runner.wants && !self.runners.drained.contains(&run) {
-            // A group of its own may arrive before the runner needs it.
+        if !goes_on && !runner.wants && (!self.runners.drained.contains(&run) || self.is_busy(runner, now)) {
+            // A group of its own may arrive before the runner needs it, or another runner may reach these tests first.
             return true;
         }
         if next.first().copied() <= runner.at && self.can_be_replaced(runner, now) {
@@ -147,9 +147,12 @@ impl Keeper {
 
     /// Returns true if more tests for this busy runner would wait while another slot could run them.
     fn would_hold_up(&self, runner: &Runner, now: Now) -> bool {
-        self.is_near_the_end(runner.run)
-            && stand(runner, self.pace(runner.run), now).busy_us > RECALL_MS * 1_000
-            && !self.is_whole(runner.run)
+        self.is_near_the_end(runner.run) && self.is_busy(runner, now)
+    }
+
+    /// Returns true if the runner is one of several, and will not need more tests soon.
+    fn is_busy(&self, runner: &Runner, now: Now) -> bool {
+        stand(runner, self.pace(runner.run), now).busy_us > RECALL_MS * 1_000 && !self.is_whole(runner.run)
     }
 
     /// Returns true if a new process may take the runner's slot. Leases may come one by one and in any order, so not
