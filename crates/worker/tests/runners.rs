@@ -244,6 +244,22 @@ fn held_teardown_learns_of_the_end() {
 }
 
 #[test]
+fn held_teardown_has_a_time_limit() {
+    for is_last in [false, true] {
+        let mut keeper = keeper(1, "fork");
+        keeper.begin(Start { timeout_ms: 300, ..test(&keeper, 1, "hold and hang") });
+        keeper.started();
+        if is_last {
+            keeper.send(keeper_request::Kind::Drained(RunDrained { run: RUN }));
+        } else {
+            begin(&mut keeper, 2, "pass");
+        }
+        let exited = keeper.exited();
+        assert_eq!((exited.token, exited.cause()), (1, StopCause::Timeout));
+    }
+}
+
+#[test]
 fn uncaptured_output_goes_to_its_test() {
     let mut keeper = keeper(1, "fork");
     run(&mut keeper, 1, "print");

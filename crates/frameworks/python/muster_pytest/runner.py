@@ -469,7 +469,7 @@ class Runner:
             # One of those that run before the test that was asked for, or one in a child, as with pytest-forked.
             return
         if self.attempt_failed and not self.given:
-            # From its `want` on a test has no time limit, which its next attempt must have.
+            # A plugin may run it again, so it is too early to ask for the next test.
             self.undecided = True
         else:
             self.ask()

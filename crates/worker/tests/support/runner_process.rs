@@ -228,6 +228,11 @@ fn test(own: &Own, link: &mut Link, item: &Value) -> Option<Value> {
             link.say(json!({"type": "want"}));
             let told = link.hear();
             next = (told["type"] == "run").then_some(told);
+            if name == "hold and hang" {
+                loop {
+                    std::thread::park();
+                }
+            }
         }
         _ => {}
     }

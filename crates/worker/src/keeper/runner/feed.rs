@@ -150,6 +150,7 @@ impl Keeper {
 
     pub(super) fn feed(&mut self, slot: usize, batch: Vec<Start>, now: Now) {
         let Some(first) = batch.first() else { return };
+        self.end_hold(slot, now);
         let run = first.task.unwrap_or_default().run;
         let group = batch.last().map_or(0, |start| start.group);
         let (whole, others) = (self.stays_whole(run, group), self.can_go_elsewhere(first));
@@ -206,7 +207,7 @@ impl Keeper {
         let company = if items[0].in_order { company_of(&batch) } else { Vec::new() };
         let program = program.map(|program| Program::of(program_of(first), program));
         let told = hub.tell(runner.id, &KeeperMessage::Run(Batch { items, program, alone, company }));
-        (runner.wants, runner.holds_since_ms, runner.group) = (false, None, group);
+        (runner.wants, runner.group) = (false, group);
         runner.told_drained = false;
         runner.stay = Stay::default();
         if whole {
@@ -235,11 +236,12 @@ impl Keeper {
         let long = until_ms <= now.monotonic_ms;
         let is_over = last || long || (self.runners.drained.contains(&runner.run) && !may_get_more) || self.finishing;
         let Some(answer) = is_over.then_some(KeeperMessage::Drained {}).or(at_once) else { return };
-        runner.holds_since_ms = None;
         if matches!(answer, KeeperMessage::Drained {}) {
             (runner.wants, runner.told_drained) = (false, true);
         }
-        if !hub.tell(runner.id, &answer) {
+        let told = hub.tell(runner.id, &answer);
+        self.end_hold(slot, now);
+        if !told {
             self.runner_is_lost(slot, now);
         }
     }

@@ -164,6 +164,19 @@ impl Keeper {
         }
     }
 
+    /// Call when a runner gets the answer that its teardown waits for. The time limit of its test begins again.
+    pub(super) fn end_hold(&mut self, slot: usize, now: Now) {
+        let Slotted { runner: Some(runner), process: Some(process) } = Slotted::of(&mut self.slots[slot]) else {
+            return;
+        };
+        if runner.holds_since_ms.take().is_some() {
+            for current in &mut runner.current {
+                current.until_ms = current.until_ms.map(|_| now.monotonic_ms.saturating_add(current.start.timeout_ms));
+            }
+            limit(runner, process, now);
+        }
+    }
+
     /// Gives the next companion the time limit of the tests that it accompanies.
     fn companion_moved(&mut self, slot: usize, now: Now) {
         let Slotted { runner: Some(runner), process: Some(process) } = Slotted::of(&mut self.slots[slot]) else {
