@@ -7,7 +7,7 @@ use super::super::needs::Needs;
 use super::super::state::{Keeper, Now};
 use super::doubt::held_by;
 use super::process::Runner;
-use super::stretch::{index_of, run_of};
+use super::waiting::{index_of, run_of};
 
 impl Keeper {
     /// Returns true if a runner outside slot `own` uses the amounts that this test shares with its group.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use muster_proto::v1::Start;
 
 use super::process::Opening;
-use super::stretch::Waiting;
+use super::waiting::Waiting;
 use crate::limits::GAP_WAIT_MS_MAX;
 
 /// Weight of the history in the average duration of a suite's tests.

@@ -10,7 +10,7 @@ use super::backlog::index_at;
 use super::doubt::held_by;
 use super::order::{Check, reachable};
 use super::process::Runner;
-use super::stretch::{index_of, run_of};
+use super::waiting::{index_of, run_of};
 
 impl Keeper {
     /// Gives the slot's runner the failures that it can check. Returns true if it must get no other tests now.

@@ -7,7 +7,7 @@ use super::super::start_check::StartCheck;
 use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
 use super::process::{Runner, Stage};
-use super::stretch::run_of;
+use super::waiting::run_of;
 
 /// Next use of a free slot.
 pub(in super::super) enum Next {

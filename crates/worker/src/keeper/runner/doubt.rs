@@ -8,8 +8,8 @@ use super::super::state::{Keeper, Slot};
 use super::order::Check;
 use super::pick::program_of;
 use super::process::Runner;
-use super::stretch::{file_of, index_of, run_of};
 use super::suite::ORDINARY;
+use super::waiting::{file_of, index_of, run_of};
 use crate::limits::CHECKED_FAILURES_MAX;
 
 /// Returns the file or program whose tests a check repeats.

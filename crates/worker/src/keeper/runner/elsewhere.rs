@@ -8,7 +8,7 @@ use muster_frameworks::runner_protocol::TestResult;
 use muster_proto::v1::Start;
 
 use super::super::state::{Keeper, Now, Slot};
-use super::stretch::run_of;
+use super::waiting::run_of;
 
 impl Keeper {
     pub(super) fn needs_one_runner(&self, run: u64) -> bool {

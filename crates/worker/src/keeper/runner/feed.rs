@@ -18,8 +18,8 @@ use super::doubt::company_of;
 use super::order::CatchUp;
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
 use super::process::{Opening, Origin, Runner, Stage, Stay};
-use super::stretch::run_of;
 use super::templates::{Role, printed_to, text_of};
+use super::waiting::run_of;
 use crate::limits::{
     RUNNER_BATCH_ITEM_BYTES_MAX, RUNNER_CONNECT_MS_MAX, RUNNER_DEATHS_IDLE_MAX, RUNNER_HOLD_MS_MAX,
     RUNNER_TOGETHER_ITEM_BYTES_MAX,

@@ -4,7 +4,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use muster_proto::v1::Start;
 
-use super::stretch::{Pace, Stand, Waiting, file_of, index_of};
+use super::waiting::{Pace, Stand, Waiting, file_of, index_of};
 use crate::limits::{CATCH_UP_US_MAX, STRETCH_CUT_US, STRETCH_LEAD_PARTS, STRETCH_LONG_PARTS, STRETCH_LONG_US};
 
 /// Consecutive waiting tests.

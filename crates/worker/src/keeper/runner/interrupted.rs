@@ -10,7 +10,7 @@ use muster_proto::v1::Start;
 
 use super::super::state::Keeper;
 use super::pick::program_of;
-use super::stretch::run_of;
+use super::waiting::run_of;
 
 #[derive(Default)]
 struct Program {

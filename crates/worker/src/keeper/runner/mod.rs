@@ -27,6 +27,7 @@ mod suite;
 mod suspects;
 mod talk;
 mod templates;
+mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::BorrowedFd;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use muster_frameworks::runner_protocol::Ordered;
 use muster_proto::v1::Start;
 
-use super::stretch::{file_of, index_of};
+use super::waiting::{file_of, index_of};
 
 /// How a test in doubt is checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

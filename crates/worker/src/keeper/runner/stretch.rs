@@ -5,54 +5,11 @@
 //! runners finish at the same time. So no runner waits, and there are few cuts. A long test or class that would end
 //! after all others begins a part. Going back in the list costs a new process, so parts that lie ahead are preferred.
 
-use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use muster_proto::limits::WHOLE_GROUP_MIN;
-use muster_proto::v1::Start;
-
 use super::gap::Gap;
+use super::waiting::{Pace, Stand, Waiting};
 use crate::limits::{STRETCH_AHEAD_FACTOR, STRETCH_TESTS_MAX, STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US};
-
-/// Tests of a suite that no runner has yet, by their position in the listing. Tests of a group that stays whole follow
-/// each other.
-pub(super) type Waiting = BTreeMap<u64, Start>;
-
-/// Position of a runner in its suite.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Stand {
-    /// Position of the last test that the runner got; `None` if the runner is new.
-    pub(super) at: Option<u64>,
-    /// Group of that test.
-    pub(super) group: u32,
-    /// Duration of the first test of that group in this runner; 0 if it is unknown.
-    pub(super) opening_us: u64,
-    /// Time until the runner has finished the tests that it was given.
-    pub(super) busy_us: u64,
-    /// Index of a test that the runner will check after the earlier ones; 0 if there is none.
-    pub(super) goal: u32,
-}
-
-/// Known facts about the duration of tests.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Pace {
-    /// Average duration of the ended tests; 0 = none has ended.
-    pub(super) average_us: u64,
-    /// True if all groups stay whole, whatever their numbers.
-    pub(super) groups_pinned: bool,
-}
-
-impl Pace {
-    /// Returns the expected duration of a test. While nothing is known, two tests fill a batch.
-    pub(super) fn of(&self, start: &Start) -> u64 {
-        [start.expected_us, self.average_us].into_iter().find(|us| *us > 0).unwrap_or(STRETCH_US / 2)
-    }
-
-    /// Returns true if both tests belong to one group that is never divided.
-    pub(super) fn together(&self, one: u32, other: u32) -> bool {
-        one == other && one > 0 && (self.groups_pinned || one >= WHOLE_GROUP_MIN)
-    }
-}
 
 /// Returns the positions of the next tests for a runner that stands at `own`. `others` are the other runners of the
 /// suite.
@@ -96,21 +53,6 @@ fn taking_over(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> O
     Some(late.max_by_key(|(us, from)| (*us, u64::MAX - from)).map_or(from, |(_, from)| from))
 }
 
-pub(super) fn run_of(start: &Start) -> u64 {
-    start.task.unwrap_or_default().run
-}
-
-pub(super) fn index_of(start: &Start) -> u32 {
-    start.task.unwrap_or_default().index
-}
-
-/// Returns the part of a test's name that identifies its file.
-pub(super) fn file_of(start: &Start) -> &str {
-    // Quicker than a search for a string, which has to be prepared each time.
-    let end = start.item.as_bytes().windows(2).position(|pair| pair == b"::");
-    &start.item[..end.unwrap_or(start.item.len())]
-}
-
 /// Returns the tests from that position on that are handed over at once. They are few, so that the rest can still be
 /// divided.
 fn batch(waiting: &Waiting, from: u64, others: &[Stand], pace: Pace) -> Vec<u64> {
@@ -130,6 +72,9 @@ fn batch(waiting: &Waiting, from: u64, others: &[Stand], pace: Pace) -> Vec<u64>
 
 #[cfg(test)]
 mod tests {
+    use muster_proto::limits::WHOLE_GROUP_MIN;
+    use muster_proto::v1::Start;
+
     use super::*;
     use crate::limits::CATCH_UP_US_MAX;
 

@@ -10,7 +10,8 @@ use super::super::needs::Needs;
 use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
 use super::process::{Current, Runner, Stage, Template};
-use super::stretch::{self, Pace, Stand};
+use super::stretch;
+use super::waiting::{Pace, Stand};
 use crate::limits::{QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LOW, SUITE_TURN_MS};
 
 /// Needs of a test that any runner of its suite can execute.

@@ -8,7 +8,7 @@ use muster_frameworks::runner_protocol::{Outcome, TestResult};
 use muster_proto::v1::{Start, TaskRef};
 
 use super::pick::program_of;
-use super::stretch::run_of;
+use super::waiting::run_of;
 
 /// The crash of each run and program that no test has explained yet, and the indexes of the tests that have not run again.
 #[derive(Default)]

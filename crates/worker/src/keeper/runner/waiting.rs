@@ -1,0 +1,63 @@
+//! The waiting tests of a loaded suite, where its runners stand, and how long its tests take. Pure.
+
+use std::collections::BTreeMap;
+
+use muster_proto::limits::WHOLE_GROUP_MIN;
+use muster_proto::v1::Start;
+
+use crate::limits::STRETCH_US;
+
+/// Tests of a suite that no runner has yet, by their position in the listing. Tests of a group that stays whole follow
+/// each other.
+pub(super) type Waiting = BTreeMap<u64, Start>;
+
+/// Position of a runner in its suite.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Stand {
+    /// Position of the last test that the runner got; `None` if the runner is new.
+    pub(super) at: Option<u64>,
+    /// Group of that test.
+    pub(super) group: u32,
+    /// Duration of the first test of that group in this runner; 0 if it is unknown.
+    pub(super) opening_us: u64,
+    /// Time until the runner has finished the tests that it was given.
+    pub(super) busy_us: u64,
+    /// Index of a test that the runner will check after the earlier ones; 0 if there is none.
+    pub(super) goal: u32,
+}
+
+/// Known facts about the duration of tests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Pace {
+    /// Average duration of the ended tests; 0 = none has ended.
+    pub(super) average_us: u64,
+    /// True if all groups stay whole, whatever their numbers.
+    pub(super) groups_pinned: bool,
+}
+
+impl Pace {
+    /// Returns the expected duration of a test. While nothing is known, two tests fill a batch.
+    pub(super) fn of(&self, start: &Start) -> u64 {
+        [start.expected_us, self.average_us].into_iter().find(|us| *us > 0).unwrap_or(STRETCH_US / 2)
+    }
+
+    /// Returns true if both tests belong to one group that is never divided.
+    pub(super) fn together(&self, one: u32, other: u32) -> bool {
+        one == other && one > 0 && (self.groups_pinned || one >= WHOLE_GROUP_MIN)
+    }
+}
+
+pub(super) fn run_of(start: &Start) -> u64 {
+    start.task.unwrap_or_default().run
+}
+
+pub(super) fn index_of(start: &Start) -> u32 {
+    start.task.unwrap_or_default().index
+}
+
+/// Returns the part of a test's name that identifies its file.
+pub(super) fn file_of(start: &Start) -> &str {
+    // Quicker than a search for a string, which has to be prepared each time.
+    let end = start.item.as_bytes().windows(2).position(|pair| pair == b"::");
+    &start.item[..end.unwrap_or(start.item.len())]
+}
