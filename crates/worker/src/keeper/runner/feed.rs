@@ -166,11 +166,7 @@ impl Keeper {
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
         let paths: Vec<(String, String)> =
             batch.iter().map(|start| paths_of(start, &self.options.metrics_dir)).collect();
-        let directories: BTreeSet<&Path> = paths.iter().filter_map(|(output, _)| Path::new(output).parent()).collect();
-        for directory in directories {
-            // If this fails, the runner cannot write either, and reports that with the result.
-            let _ = std::fs::create_dir_all(directory);
-        }
+        make_output_directories(&paths);
         let items: Vec<Item> = batch
             .iter()
             .zip(paths)
@@ -398,4 +394,12 @@ fn paths_of(start: &Start, metrics_dir: &Path) -> (String, String) {
     let output = text_of(&start.output_path);
     let metrics = metrics_dir.join(start.token.to_string());
     (output, text_of(metrics.as_os_str().as_bytes()))
+}
+
+fn make_output_directories(paths: &[(String, String)]) {
+    let directories: BTreeSet<&Path> = paths.iter().filter_map(|(output, _)| Path::new(output).parent()).collect();
+    for directory in directories {
+        // If this fails, the runner cannot write either, and reports that with the result.
+        let _ = std::fs::create_dir_all(directory);
+    }
 }
