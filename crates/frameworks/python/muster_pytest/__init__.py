@@ -28,6 +28,8 @@ run: tests may have changed either.
     variables.py    the variables that a test changes and uses
     changes.py      ... by the bytecode of one function
     callees.py      ... and of the functions that it names
+    paths.py        ... and the way to each variable
+    singletons.py   ... which may lead through a getter
     surroundings.py ... and of its setups and fixtures
     together.py     why all tests must run in one process
     guards.py       ... code that refuses or counts workers

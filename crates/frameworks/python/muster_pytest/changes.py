@@ -7,7 +7,7 @@ import enum
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
-from muster_pytest import state, stores
+from muster_pytest import paths, state, stores
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -21,26 +21,31 @@ class Kind(enum.Enum):
     REMOVE = enum.auto()
     # By `mock.patch(...).start()`.
     PATCH = enum.auto()
+    # Of a whole module.
+    RELOAD = enum.auto()
+    # The object is dropped, with all that was done to it.
+    RESET = enum.auto()
 
 
 class Change(NamedTuple):
-    # The names from the global or argument to the changed object; empty for the function's module.
-    path: tuple[str, ...]
+    # To the changed object; empty for the function's module.
+    path: paths.Path
     # The attribute or fixed key; empty if the whole container changes.
     key: str
     kind: Kind
 
 
+ADDING = frozenset(("add", "append", "extend", "insert"))
+LOOKUPS = frozenset(("get", "KeyError", "pop", "remove", "discard"))
 METHODS = {"clear": Kind.SET}
-METHODS |= dict.fromkeys(("add", "append", "extend", "insert", "setdefault", "update"), Kind.ADD)
+METHODS |= dict.fromkeys((*ADDING, "setdefault", "update"), Kind.ADD)
 METHODS |= dict.fromkeys(("discard", "pop", "remove"), Kind.REMOVE)
 OF_ATTRIBUTE = {"STORE_ATTR": Kind.SET, "DELETE_ATTR": Kind.REMOVE}
 OF_ITEM = {"STORE_SUBSCR": Kind.SET, "DELETE_SUBSCR": Kind.REMOVE, "DUP_TOP_TWO": Kind.ADD}
 STORE_GLOBAL = dis.opmap["STORE_GLOBAL"]
 WRITES = frozenset(dis.opmap[name] for name in ("STORE_ATTR", "DELETE_ATTR", "STORE_SUBSCR", "DELETE_SUBSCR"))
-ROOTS = ("LOAD_GLOBAL", "LOAD_FAST", "LOAD_DEREF", "STORE_FAST_LOAD_FAST")
 STOPS = frozenset(("stop", "stopall"))
-WITH, RETURN, CONSTANT = (dis.opmap[name] for name in ("WITH_EXCEPT_START", "RETURN_VALUE", "LOAD_CONST"))
+WITH, RETURN, CONSTANT, CONTAINS = (dis.opmap[name] for name in ("WITH_EXCEPT_START", "RETURN_VALUE", "LOAD_CONST", "CONTAINS_OP"))
 # Python 3.14 has its own operation for small numbers, and 3.15 for None.
 CONSTANTS = bytes(dis.opmap.get(name, CONSTANT) for name in ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT"))
 RETURNS_VALUE = re.compile(b"[^%b]%b" % (re.escape(CONSTANTS), re.escape(bytes([RETURN]))))
@@ -58,12 +63,25 @@ def starts_patches(code: CodeType) -> bool:
     return is_unstopped and WITH not in code.co_code[::2] and "mocker" not in code.co_varnames
 
 
-def of(function: FunctionType, arguments: frozenset[str]) -> list[Change]:
+def adds_to_container(code: CodeType) -> bool:
+    """Whether it may, and looks nothing up first, as it would in a cache."""
+    operations = code.co_code[::2]
+    adds = stores.STORE_SUBSCR in operations or not ADDING.isdisjoint(code.co_names)
+    return adds and code.co_name != "__init__" and CONTAINS not in operations and LOOKUPS.isdisjoint(code.co_names)
+
+
+def sets_environment(code: CodeType) -> bool:
+    return "setenv" in code.co_names or ("patch" in code.co_names and "environ" in code.co_names)
+
+
+def of(function: FunctionType, arguments: frozenset[str], names_singleton: bool = False) -> list[Change]:
     """Changes of globals, and of these arguments."""
-    if not may_change(function, arguments):
+    code = function.__code__
+    if not may_change(function, arguments, names_singleton):
         return []
-    steps = [step for step in stores.steps_of(function.__code__) if step.opname != "PUSH_NULL"]
-    patches, found = starts_patches(function.__code__), []
+    steps, patches = paths.steps_of(code), starts_patches(code)
+    uses = {use.start: use for use in paths.uses(steps, arguments)}
+    found: list[Change] = []
     for at, step in enumerate(steps):
         if step.opcode == STORE_GLOBAL:
             is_sum = steps[at - 1].opname.startswith(("BINARY_OP", "INPLACE_"))
@@ -71,56 +89,75 @@ def of(function: FunctionType, arguments: frozenset[str]) -> list[Change]:
         elif patches and step.opcode == CONSTANT and type(step.argval) is str and steps[at - 1].argval == "patch":
             *path, key = step.argval.split(".")
             found.append(Change(tuple(path), key, Kind.PATCH))
-        elif step.opname.startswith(ROOTS):
-            # From Python 3.13 on, one step may name two variables.
-            root = step.argval[-1] if type(step.argval) is tuple else step.argval
-            if step.opname == "LOAD_GLOBAL" or root in arguments:
-                found += behind(root, steps, at + 1, kind_of_call(steps[at - 1], patches))
+        elif at in uses:
+            found += behind(uses[at].path, steps, uses[at].end, kind_of_call(steps[at - 1], patches))
+            if names_singleton and sets_environment(code):
+                found += made_with_environment(uses[at].path, found)
     return found
 
 
+def made_with_environment(path: paths.Path, earlier: list[Change]) -> Iterator[Change]:
+    """A singleton keeps what it has read from the environment. A test that begins by emptying a cache will fill it again."""
+    if "cache_clear" in path:
+        if all(change.path != earlier[-1].path for change in earlier[:-1]):
+            yield earlier[-1]._replace(kind=Kind.ADD)
+    elif paths.CALL in path:
+        yield Change(path[: path.index(paths.CALL) + 1], "", Kind.ADD)
+
+
 def kind_of_call(callee: dis.Instruction, patches: bool) -> Kind | None:
-    """For a function that takes an object and the name of its attribute."""
+    """For a function that takes an object and the name of its attribute, or that reloads a module."""
     if (callee.opname, callee.argval) == ("LOAD_GLOBAL", "setattr"):
         return Kind.SET
+    if callee.argval == "reload":
+        return Kind.RELOAD
     return Kind.PATCH if patches and callee.argval == "object" else None
 
 
-def may_change(function: FunctionType, arguments: frozenset[str]) -> bool:
+def may_change(function: FunctionType, arguments: frozenset[str], names_singleton: bool) -> bool:
     """Disassembling is slow, and few functions need it."""
     code = function.__code__
-    operations = code.co_code[::2]
-    if STORE_GLOBAL in operations or starts_patches(code) or ("setattr" in code.co_names and "monkeypatch" not in code.co_varnames):
+    operations, names = code.co_code[::2], code.co_names
+    if STORE_GLOBAL in operations or starts_patches(code) or ("setattr" in names and "monkeypatch" not in code.co_varnames):
         return True
-    if METHODS.keys().isdisjoint(code.co_names) and not any(map(operations.__contains__, WRITES)):
+    if "reload" in names or ("asyncio" in names and "run" in names):
+        return True
+    if names_singleton and ("cache_clear" in names or sets_environment(code)):
+        return True
+    if METHODS.keys().isdisjoint(names) and not any(map(operations.__contains__, WRITES)):
         return False
-    if arguments or "environ" in code.co_names or stores.STORE.search(operations.translate(None, stores.FILLERS)):
+    if arguments or names_singleton or "environ" in names or stores.STORE.search(operations.translate(None, stores.FILLERS)):
         return True
-    values = [*map(function.__globals__.get, code.co_names)]
-    values += [vars(value).get(name) for value in values if type(value) in state.SPACES for name in code.co_names]
-    return any(issubclass(type(value), state.CONTAINERS) for value in values)
+    values = [value for value in map(function.__globals__.get, names) if value is not None]
+    spaces = [vars(value) if type(value) in state.SPACES else state.fields_of(value) for value in values]
+    return any(issubclass(type(value), state.CONTAINERS) for value in (*values, *(space.get(name) for space in spaces for name in names)))
 
 
-def behind(root: str, steps: list[dis.Instruction], at: int, call: Kind | None) -> Iterator[Change]:
-    """The change that the steps from `at` on make to a variable that was just loaded."""
-    path: tuple[str, ...] = (root,)
-    while steps[at].opname in ("LOAD_ATTR", "LOAD_METHOD"):
-        path, at = (*path, steps[at].argval), at + 1
+def behind(path: paths.Path, steps: list[dis.Instruction], at: int, call: Kind | None) -> Iterator[Change]:
+    """The change that the steps from `at` on make to an object that was just loaded."""
     first, second = steps[at], steps[min(at + 1, len(steps) - 1)]
     key = first.argval if first.opname == "LOAD_CONST" and type(first.argval) is str else ""
-    if call and key:
+    # The key may be a path itself, as in `overrides[db.connect] = fake`.
+    third = steps[paths.extended((), steps, at).end] if first.opname.startswith("LOAD_") else first
+    method = path[:-1] if path[-1] == paths.CALL else path
+    if call is Kind.RELOAD or (call and key):
         yield Change(path, key, call)
     elif path[-2:] == ("environ", "update"):
         yield from (Change(path[:-1], name, Kind.SET) for name in upper_case_texts(steps, at))
+    elif path == ("asyncio", "run"):
+        # It leaves no current loop, so that this function fails.
+        yield Change(path[:1], "get_event_loop", Kind.ADD)
+    elif "cache_clear" in path:
+        yield Change((*path[: path.index("cache_clear")], paths.CALL), "", Kind.RESET)
+    elif len(method) > 1 and method[-1] in METHODS and first.opname not in OF_ATTRIBUTE:
+        yield Change(method[:-1], key if method[-1] in ("pop", "setdefault") else "", METHODS[method[-1]])
     elif first.opname in OF_ATTRIBUTE:
         yield Change(path, first.argval, OF_ATTRIBUTE[first.opname])
     elif first.opname in ("COPY", "DUP_TOP") and second.opname == "LOAD_ATTR":
         yield Change(path, second.argval, Kind.ADD)
-    elif first.opname.startswith("LOAD_") and (second.opname in OF_ITEM or (second.opname, second.arg) == ("COPY", 2)):
-        kind = OF_ITEM.get(second.opname, Kind.ADD)
+    elif first.opname.startswith("LOAD_") and (third.opname in OF_ITEM or (third.opname, third.arg) == ("COPY", 2)):
+        kind = OF_ITEM.get(third.opname, Kind.ADD)
         yield Change(path, key, Kind.ADD if kind is Kind.SET and not key else kind)
-    elif len(path) > 1 and path[-1] in METHODS:
-        yield Change(path[:-1], key if path[-1] in ("pop", "setdefault") else "", METHODS[path[-1]])
 
 
 def upper_case_texts(steps: list[dis.Instruction], at: int) -> Iterator[str]:

@@ -72,7 +72,8 @@ def unwrap(function: object) -> FunctionType | None:
             function = function.__func__  # type: ignore[attr-defined]
         elif str(kind.__module__).startswith("_pytest.") and hasattr(kind, "_get_wrapped_function"):
             function = function._get_wrapped_function()  # type: ignore[attr-defined]
-        elif type(function) is not FunctionType:
+        # On PyPy, methods of built-in types are functions without bytecode.
+        elif type(function) is not FunctionType or type(function.__code__) is not CodeType:
             return None
         elif "__pytest_wrapped__" in vars(function):
             function = vars(function)["__pytest_wrapped__"].obj

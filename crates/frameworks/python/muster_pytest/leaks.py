@@ -25,12 +25,15 @@ if TYPE_CHECKING:
     from muster_pytest.variables import Changed
 
 WORD = re.compile(r"\w+")
+OVERWRITES = (Kind.SET, Kind.RESET)
 # pytest sets these for each test, unless it captures nothing.
 STREAMS = frozenset(Variable(id(vars(sys)), name) for name in ("stdin", "stdout", "stderr"))
 
 
 def is_undone(kinds: list[Kind]) -> bool:
-    return len(kinds) > 1 and (kinds[-1] is Kind.SET or kinds[-1] is not kinds[0])
+    first, last = kinds[0], kinds[-1]
+    is_filled_anew = first in OVERWRITES and last is Kind.ADD
+    return last is Kind.RESET or (len(kinds) > 1 and (last is Kind.SET or last is not first) and not is_filled_anew)
 
 
 def covers(changed: Changed, variable: Variable) -> bool:
@@ -43,9 +46,9 @@ class Setup:
     def __init__(self, around: Around, writes: Writes) -> None:
         functions, reached = [*around.for_each, *around.for_all], writes.callees.reached
         self.stops_patches = any(not STOPS.isdisjoint(each.__code__.co_names) for each in functions)
-        self.changed = writes.of(reached(functions), around.shared)
-        self.reset = writes.of(reached(around.for_each), around.shared) if self.changed else {}
-        cleaned = writes.of(reached(filter(may_clean_up, functions)), around.shared) if self.changed else {}
+        self.changed = writes.of(reached(functions), around)
+        self.reset = writes.of(reached(around.for_each), around) if self.changed else {}
+        cleaned = writes.of(reached(filter(may_clean_up, functions)), around) if self.changed else {}
         self.left = [variable for variable in self.left_of(self.changed, cleaned) if variable not in STREAMS]
         self.preparing, self.reading = reached(around.preparing), reached([*around.preparing, *around.for_each])
 
@@ -60,8 +63,9 @@ class Leaks:
     def __init__(self, tests: list[Test], callees: Callees) -> None:
         self.tests, self.callees = tests, callees
         writes = Writes(callees)
+        self.holders = writes.holders
         self.setups = {around: Setup(around, writes) for around in {test.around for test in tests}}
-        self.changed = [writes.of(test.functions + self.setups[test.around].preparing, test.around.shared) for test in tests]
+        self.changed = [writes.of(test.functions + self.setups[test.around].preparing, test.around) for test in tests]
         # By variable and file: the first test that has left it changed, and the first whose setup has.
         self.left: dict[Variable, dict[str, Test]] = defaultdict(dict)
         self.set_up: dict[Variable, dict[str, Test]] = defaultdict(dict)
@@ -75,11 +79,11 @@ class Leaks:
         """Sets of files that must share a process."""
         setups = [self.setups[test.around] for test in self.tests]
         left = [setup.left_of(own, setup.reset) if own else [] for setup, own in zip(setups, self.changed)]
-        reads = Reads(self.callees, set().union(*left, *(setup.left for setup in self.setups.values())))
+        reads = Reads(self.callees, set().union(*left, *(setup.left for setup in self.setups.values())), self.holders)
         for test, setup, own, leaves in zip(self.tests, setups, self.changed, left):
             if self.left or self.set_up:
                 for variable, is_direct in self.used_by(test, reads).items():
-                    is_overwritten = any(own.get(each, [None])[0] is Kind.SET for each in (variable, variable._replace(key="")))
+                    is_overwritten = any(own.get(each, [None])[0] in OVERWRITES for each in (variable, variable._replace(key="")))
                     if not (is_overwritten or covers(setup.reset, variable)):
                         self.note_use(test, variable, is_direct, is_writer=variable in own)
                 touched = (each for each in (*own, *setup.changed) if each in self.left or each in self.set_up)
@@ -104,7 +108,7 @@ class Leaks:
         """False for a variable that only the code under test names."""
         direct: set[Variable] = set()
         indirect: set[Variable] = set()
-        fixtures, space = test.around.shared.values(), test.functions[0].__globals__
+        fixtures, space = [*test.around.shared.values(), *test.around.aliases.values()], test.functions[0].__globals__
         has_fixture = not reads.owned.keys().isdisjoint(map(id, fixtures))
         for function in test.functions + self.setups[test.around].reading:
             if found := reads.of(function, limits.CALL_DEPTH_MAX):
@@ -112,6 +116,8 @@ class Leaks:
                 direct |= reads.of(function, 0)
             if has_fixture:
                 direct |= reads.among(fixtures, gathering.names_in(function.__code__))
+        for function in test.around.for_all:
+            indirect |= reads.held_by(function)
         for words in map(WORD.findall, conditions(test.item)):
             direct |= reads.among([space, *map(space.get, words)], words)
         return dict.fromkeys(indirect - STREAMS, False) | dict.fromkeys(direct, True)

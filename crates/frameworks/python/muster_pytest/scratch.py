@@ -10,7 +10,7 @@ from collections import defaultdict
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import callees, gathering, records
+from muster_pytest import callees, gathering, records, state
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -141,8 +141,8 @@ def is_temporary(name: str, is_whole: bool, fixtures: dict[str, Any]) -> bool:
 
 
 def class_makes_directory(item: pytest.Function) -> bool:
-    bases = callees.bases_of(item.cls) if isinstance(item.cls, type) else ()
-    return any(makes_directory(space.get(name)) for space in map(callees.space_of, bases) for name in SETUPS)
+    bases = state.bases_of(item.cls) if isinstance(item.cls, type) else ()
+    return any(makes_directory(space.get(name)) for space in map(state.space_of, bases) for name in SETUPS)
 
 
 def holds_all_writes(function: FunctionType, item: pytest.Function) -> bool:

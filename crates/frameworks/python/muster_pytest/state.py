@@ -4,19 +4,29 @@ from __future__ import annotations
 
 import sys
 from collections import deque
-from types import ModuleType
-from typing import cast
+from types import GetSetDescriptorType, ModuleType
+from typing import Any, cast
 
 from muster_pytest import environment
 
 CONTAINERS = (list, dict, set, deque)
 # Their attributes can be read without running code of the suite.
 SPACES = (ModuleType, type)
+# A metaclass cannot intercept these.
+bases_of, space_of = vars(type)["__mro__"].__get__, vars(type)["__dict__"].__get__
 
 
 def is_own_module(module: object) -> bool:
     file = vars(module).get("__file__") if type(module) is ModuleType else None
     return isinstance(file, str) and not environment.installed(file)
+
+
+def fields_of(value: object) -> dict[str, object]:
+    """The attributes of an object whose class is written in Python. Runs no code of that class."""
+    space: dict[str, Any] = next((each for each in map(space_of, bases_of(type(value))) if "__dict__" in each), {})
+    # A proxy that is written in C lacks the second entry.
+    is_plain = type(space.get("__dict__")) is GetSetDescriptorType and "__weakref__" in space
+    return space["__dict__"].__get__(value) if is_plain else {}
 
 
 def is_empty(value: object) -> bool:

@@ -38,6 +38,8 @@ class Around:
         info = item._fixtureinfo
         fixtures = {name: definitions[-1] for name, definitions in info.name2fixturedefs.items()}
         self.shared = {name: fixture for name, fixture in fixtures.items() if fixture.scope not in ("function", "class")}
+        # The values of other fixtures that outlive a test, such as a global.
+        self.aliases: dict[str, object] = {}
         # Fixtures that the test asks for, and that have no teardown. They count as a part of the test.
         self.preparing: list[FunctionType] = []
         # What else runs for each test. It probably resets what it changes.
@@ -48,6 +50,8 @@ class Around:
             function = callees.function_of(fixture.func)
             if function is None or not callees.is_near(function):
                 continue
+            if name in info.argnames and name not in self.shared and (value := callees.result_of(function)) is not None:
+                self.aliases[name] = value
             if fixture.scope != "function":
                 self.for_all.append(function)
             elif name in info.argnames and not function.__code__.co_flags & GENERATORS and not may_clean_up(function):
@@ -58,6 +62,7 @@ class Around:
             members = callees.members_of(node.obj)
             for functions, names in ((self.for_each, FOR_EACH), (self.for_all, FOR_ALL)):
                 functions.extend(filter(None, (callees.function_of(members[name]) for name in names if name in members)))
+        self.lasting = frozenset((*self.shared, *self.aliases))
         self.functions = [*self.preparing, *self.for_each, *self.for_all]
 
 

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-import inspect
 import os
 import sys
 from collections import defaultdict
 from types import ModuleType
 from typing import TYPE_CHECKING, NamedTuple
 
-from muster_pytest import changes, gathering, limits, state, stores
+from muster_pytest import changes, gathering, limits, paths, state, stores
+from muster_pytest.callees import IMPORT
 from muster_pytest.changes import Kind
+from muster_pytest.singletons import Singleton
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from types import FunctionType
 
-    import pytest
-
     from muster_pytest.callees import Callees
+    from muster_pytest.surroundings import Around
 
 NO_ARGUMENTS: frozenset[str] = frozenset()
 
@@ -37,72 +37,104 @@ def identity(value: object) -> int:
     return id(vars(value) if type(value) is ModuleType else value)
 
 
-def global_owner(function: FunctionType, change: changes.Change) -> int:
-    """0 if the path leads nowhere, or a method such as `add` is not that of a container. Runs no code of the suite."""
-    if not change.path:
-        return id(function.__globals__)
-    root, *names = change.path
-    owner = function.__globals__.get(root, sys.modules.get(root) if change.kind is Kind.PATCH else None)
-    for name in names:
-        owner = inspect.getattr_static(owner, name, None)
-    return identity(owner) if owner is not None and (change.key or issubclass(type(owner), state.CONTAINERS)) else 0
-
-
 class Writes:
     def __init__(self, callees: Callees) -> None:
         self.callees = callees
         self.changes: dict[tuple[FunctionType, frozenset[str]], list[changes.Change]] = {}
         self.setters: dict[tuple[FunctionType, int], list[tuple[Variable, Kind]]] = {}
+        # By the id of a container in an object of an installed package, as in `app.dependency_overrides`: the id of that object.
+        self.holders: dict[int, int] = {}
 
-    def of(self, functions: list[FunctionType], shared: dict[str, pytest.FixtureDef[object]]) -> Changed:
-        """Takes functions with their helpers behind them, and the fixtures whose values outlive a test."""
+    def of(self, functions: list[FunctionType], around: Around) -> Changed:
+        """Takes functions with their helpers behind them."""
         found: Changed = {}
         for function in reversed(functions):
-            for variable, kind in self.of_function(function, shared):
+            for variable, kind in self.of_function(function, around):
+                for each in [each for each in found if each.owner == variable.owner and each.key] if kind is Kind.RESET else ():
+                    found[each].append(kind)
                 found.setdefault(variable, []).append(kind)
         return found
 
-    def of_function(self, function: FunctionType, shared: dict[str, pytest.FixtureDef[object]]) -> Iterator[tuple[Variable, Kind]]:
-        for callee, bound in self.callees.named_by(function).functions:
+    def of_function(self, function: FunctionType, around: Around) -> Iterator[tuple[Variable, Kind]]:
+        named, shared = self.callees.named_by(function), around.shared
+        for callee, bound in named.functions:
             if (callee, id(bound)) not in self.setters:
                 self.setters[callee, id(bound)] = self.of_setter(callee, bound)
             yield from self.setters[callee, id(bound)]
-        arguments = frozenset(shared.keys() & stores.arguments_of(function.__code__)) if shared else NO_ARGUMENTS
+        arguments = around.lasting & stores.arguments_of(function.__code__) if around.lasting else NO_ARGUMENTS
         if (function, arguments) not in self.changes:
-            self.changes[function, arguments] = changes.of(function, arguments)
+            self.changes[function, arguments] = changes.of(function, arguments, any(type(each) is Singleton for each in named.objects))
         for change in self.changes[function, arguments]:
             path, key, kind = change
-            if path and path[0] in arguments:
-                # For a database of the session, a method such as `add` says little.
-                owner = id(shared[path[0]]) if key or shared[path[0]].scope == "module" or kind is Kind.SET else 0
-            else:
-                owner = global_owner(function, change)
-            if owner:
-                yield Variable(owner, key), kind
+            if not (path and path[0] in arguments):
+                yield from self.of_global(function, change)
+            elif path[0] in around.aliases:
+                yield from self.of_object(around.aliases[path[0]], change)
+            # For a database of the session, a method such as `add` says little.
+            elif paths.CALL not in path and (key or shared[path[0]].scope == "module" or kind is Kind.SET):
+                yield Variable(id(shared[path[0]]), key), kind
 
     def of_setter(self, function: FunctionType, bound: object) -> list[tuple[Variable, Kind]]:
         """Other code under test is left out: its caches would join all tests."""
         code, is_helper = function.__code__, self.callees.is_near(function)
-        if (is_helper and bound is None) or not changes.is_procedure(code):
+        is_procedure = changes.is_procedure(code)
+        if (is_helper and bound is None) or not (is_procedure or changes.adds_to_container(code)):
             return []
         itself = code.co_varnames[:1] if bound is not None else ()
+        # A new object has only the containers of its class in common with others.
+        is_new = itself == ("self",) and issubclass(type(bound), type)
         found = []
         for change in changes.of(function, frozenset(itself)):
+            if change.key and not is_procedure:
+                continue
             if itself and change.path[:1] == itself:
-                found.append((Variable(id(bound), (*change.path, change.key)[1]), change.kind))
-            elif not is_helper and (owner := global_owner(function, change)):
-                found.append((Variable(owner, change.key), change.kind))
+                name = (*change.path, change.key)[1]
+                is_common = len(change.path) > 1 and issubclass(type(self.callees.members_of(bound).get(name)), state.CONTAINERS)
+                if paths.CALL not in change.path and (is_common or not is_new):
+                    found.append((Variable(id(bound), name), change.kind))
+            elif not is_helper:
+                found += self.of_global(function, change)
         return found
+
+    def of_global(self, function: FunctionType, change: changes.Change) -> Iterable[tuple[Variable, Kind]]:
+        if not change.path:
+            return [(Variable(id(function.__globals__), change.key), change.kind)]
+        root = change.path[0]
+        return self.of_object(function.__globals__.get(root, sys.modules.get(root) if change.kind is Kind.PATCH else None), change)
+
+    def of_object(self, root: object, change: changes.Change) -> Iterator[tuple[Variable, Kind]]:
+        """Nothing if the path leads nowhere, or a method such as `add` is not that of a container. Runs no code of the suite."""
+        path, key, kind = change
+        *outer, owner = self.callees.follow(root, path[1:])
+        if type(owner) is Singleton:
+            names = path[len(outer) + 1 :]
+            if paths.CALL not in names:
+                yield Variable(id(owner), (*names, key)[0]), kind
+        elif kind is Kind.RELOAD:
+            if type(owner) is ModuleType:
+                yield Variable(identity(owner), ""), Kind.SET
+        elif issubclass(type(owner), state.CONTAINERS):
+            if outer and state.fields_of(outer[-1]) and not self.callees.members_of(outer[-1]):
+                self.holders[id(owner)] = id(outer[-1])
+            yield Variable(id(owner), key), kind
+        elif owner is not None and key:
+            yield Variable(identity(owner), key), kind
+            if kind is Kind.SET and issubclass(type(replaced := state.fields_of(owner).get(key)), state.CONTAINERS):
+                yield Variable(id(replaced), ""), Kind.RESET
 
 
 class Reads:
     """Looks only for the given variables. Few functions use one, so the others must cost little."""
 
-    def __init__(self, callees: Callees, variables: Iterable[Variable]) -> None:
+    def __init__(self, callees: Callees, variables: Iterable[Variable], holders: dict[int, int]) -> None:
         self.callees = callees
         self.owned: dict[int, list[Variable]] = defaultdict(list)
+        # The code of installed packages is not read, so each use of such an object counts for the variables in it.
+        self.held: dict[int, set[Variable]] = defaultdict(set)
         for variable in variables:
             self.owned[variable.owner].append(variable)
+            if variable.owner in holders:
+                self.held[holders[variable.owner]].add(variable)
         modules = (module for module in sys.modules.copy().values() if type(module) is ModuleType)
         self.owned.update({id(module): self.owned[id(vars(module))] for module in modules if id(vars(module)) in self.owned})
         self.ways: dict[int, list[tuple[str, Variable]]] = {}
@@ -120,10 +152,19 @@ class Reads:
                     if id(bound) in self.owned:
                         found |= self.among([bound], gathering.names_in(callee.__code__))
             else:
-                environ = [os.environ] if "getenv" in function.__code__.co_names else []
-                found = self.among([function.__globals__, *named.objects, *environ], gathering.names_in(function.__code__))
+                code = function.__code__
+                environ = [os.environ] if "getenv" in code.co_names else []
+                modules = [sys.modules] if id(sys.modules) in self.owned and IMPORT in code.co_code[::2] else []
+                found = self.among([function.__globals__, *named.objects, *environ, *modules], gathering.names_in(code))
+                found |= self.held_by(function)
             self.known[depth][function] = found
         return found
+
+    def held_by(self, function: FunctionType) -> set[Variable]:
+        """The variables in the objects that a function names, and in their attributes, as a test client has its application."""
+        objects = self.callees.named_by(function).objects if self.held else []
+        inner = (field for value in objects for field in state.fields_of(value).values())
+        return {variable for value in (*objects, *inner) for variable in self.held.get(id(value), ())}
 
     def among(self, values: Iterable[object], words: Iterable[str]) -> set[Variable]:
         """What code with these words may use of the values, and of their members."""
