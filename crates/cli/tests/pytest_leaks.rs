@@ -39,6 +39,18 @@ def test_after(ARGUMENT): pass
 }
 
 #[test]
+fn code_that_cannot_be_read_runs_in_one_process() {
+    let conftest = "import dis\ndef unknown(code): raise KeyError('NEW_OPERATION')\ndis.get_instructions = unknown\n";
+    let first = "import os\ndef test_sets(): os.environ['MODE'] = 'a'\n";
+    let later = "import os\ndef test_reads(): assert 'MODE' not in os.environ\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", first), ("test_b.py", later)]) else {
+        return;
+    };
+    let run = suite.muster(&["--slots", "2"]);
+    run.exits(1).says("1 passed + 1 failed").says("could not read their code (KeyError('NEW_OPERATION'))");
+}
+
+#[test]
 fn changed_settings_of_the_process_are_named() {
     let first = "\
 import locale, logging, os, time

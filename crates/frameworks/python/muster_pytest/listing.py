@@ -69,7 +69,12 @@ class Listing:
 
     def groups(self, independent: bool, divides: bool = False) -> dict[pytest.Item, str]:
         found = (reordered.remembered(self.config, key) for key in (reordered.FILES, reordered.BEHIND_ALL))
-        ordered, shared = order.groups(self.items(), *found, reads_code=not independent, divides=independent or divides)
+        try:
+            ordered, shared = order.groups(self.items(), *found, reads_code=not independent, divides=independent or divides)
+        except order.UnreadableCode as error:
+            cause = outcome.first_line(repr(error.__cause__))
+            self.lines.append(f"all tests are one group: muster could not read their code ({cause}). Add --independent to divide them")
+            return dict.fromkeys(self.items(), order.SESSION)
         self.config.stash[inputs.KEY] = inputs.of(shared, [*self.tests.values()])
         return ordered | self.scheduled
 
@@ -78,8 +83,8 @@ class Listing:
         test = self.tests.get(name)
         return isinstance(test, pytest.Item) and not scopes.group(test) and test not in self.groups(independent=True)
 
-    def rows(self, whole: bool, independent: bool, divides_classes: bool):
-        known, files, ordered = scopes.Scopes(), {}, {} if whole else self.groups(independent, divides_classes)
+    def rows(self, ordered: dict[pytest.Item, str], independent: bool, divides_classes: bool):
+        known, files = scopes.Scopes(), {}
         sizes = Counter(map(scopes.class_name, self.items()) if divides_classes else ())
         for name, test in self.tests.items():
             if isinstance(test, Stand):

@@ -25,6 +25,10 @@ NAMING = ("before", "after", "on", "depends")
 SESSION = "order"
 
 
+class UnreadableCode(Exception):
+    """Bytecode differs with each interpreter. That must not cost the run."""
+
+
 def groups(
     items: list[pytest.Item], whole_files: set[str], behind_all: set[str], *, reads_code: bool, divides: bool
 ) -> tuple[dict[pytest.Item, str], list[Shared]]:
@@ -41,7 +45,11 @@ def groups(
         found.look_at(item)
     found.join()
     # Who marks groups has thought about several processes, and such a mark must not be replaced.
-    coupled = Coupled({item: file for item in items if reads_code and (file := file_of(item)) not in found.marked})
+    files = {item: file for item in items if reads_code and (file := file_of(item)) not in found.marked}
+    try:
+        coupled = Coupled(files)
+    except Exception as error:
+        raise UnreadableCode from error
     alone, sets = coupled.alone | found.of_collectors, [coupled.joined, *coupled.sets]
     if divides:
         alone, sets = only_small(alone, sets, Counter(map(file_of, items)))

@@ -279,12 +279,14 @@ class Plugin:
             more = {"shape": shape.of(listing.tests), "imported": imported.files()}
             more |= written.header(session.config, bool(listing.one_process))
         listing.lines += self.twins.lines()
+        independent, divides = self.context.independent, self.wishes.divides_classes()
+        groups = {} if failed or self.whole else listing.groups(independent, divides)
         capture.flush()
         listener.send(listing.header(self.wishes) | more | {"whole": self.whole, "printed_bytes": os.fstat(1).st_size})
         tests = 0
         if not failed:
             tests = len(listing.tests)
-            listener.send_rows(listing.rows(self.whole, self.context.independent, self.wishes.divides_classes()))
+            listener.send_rows(listing.rows(groups, independent, divides))
         problems = list(listing.problems()) if failed else []
         for problem in problems:
             listener.send(problem)
