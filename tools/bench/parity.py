@@ -78,6 +78,10 @@ def compare(plain: tuple[Run, Run], ours: Run) -> list[str]:
     found += [f"{mine} instead of {theirs}: {some(names)}" for (theirs, mine), names in kinds.items()]
     touched = first.files.keys() | ours.files.keys()
     steady = {name for name in touched if first.files.get(name) == second.files.get(name)}
+    random = ours.files.keys() - first.files.keys() - second.files.keys()
+    # A file with a random name is only counted.
+    if len(random) == len(first.files.keys() - second.files.keys()):
+        steady -= random
     if files := sorted(name for name in steady if first.files.get(name) != ours.files.get(name)):
         found.append(f"other files afterwards: {some(files)}")
     if len(ours.ended.left_behind) > max(len(one.ended.left_behind) for one in plain):
