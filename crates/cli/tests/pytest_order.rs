@@ -6,7 +6,8 @@ use support::suite::Suite;
 use support::until;
 
 /// State that muster does not see before the tests run.
-const SHOP: (&str, &str) = ("shop.py", "class Goods(list): ...\nGOODS = Goods()\ndef shelf(): return GOODS\n");
+const SHOP: (&str, &str) =
+    ("shop.py", "class Goods(list): ...\nGOODS = Goods()\ndef shelf(): return globals()['GOODS']\n");
 
 /// The second half of the file fails without the first half. The first half runs again once for all these tests, not
 /// for each.
