@@ -50,8 +50,9 @@ class Writes:
         found: Changed = {}
         for function in reversed(functions):
             for variable, kind in self.of_function(function, around):
-                for each in [each for each in found if each.owner == variable.owner and each.key] if kind is Kind.RESET else ():
-                    found[each].append(kind)
+                if kind is Kind.RESET:
+                    for part in (each for each in found if each.owner == variable.owner and each.key):
+                        found[part].append(kind)
                 found.setdefault(variable, []).append(kind)
         return found
 
