@@ -276,8 +276,8 @@ fn many_tests_use_one_process() {
     let note = "use std::io::Write;\nfn note() {\n    \
         let mut order = std::fs::File::options().create(true).append(true).open(\"order\").expect(\"writable\");\n    \
         order.write_all(format!(\"{}\\n\", std::process::id()).as_bytes()).expect(\"writable\");\n}\n";
-    project.sandbox.write("tests/shared.rs", note.to_owned() + &(0..1_500).map(test).collect::<String>());
-    project.run(&["--slots", "1", "--", "--test", "shared"]).exits(0).says("1500 selected = 1500 passed");
+    project.sandbox.write("tests/shared.rs", note.to_owned() + &(0..4_200).map(test).collect::<String>());
+    project.run(&["--slots", "1", "--", "--test", "shared"]).exits(0).says("4200 selected = 4200 passed");
     let mut processes = project.sandbox.lines("order");
     processes.dedup();
     assert_eq!(processes.len(), 1, "{processes:?}");

@@ -74,6 +74,14 @@ fn one_slot_runs_locked_tests_as_pytest_does() {
     }
 }
 
+#[test]
+fn one_slot_runs_exclusive_tests_as_pytest_does() {
+    for tests in ["*", "*spaces]", "test_a.py*"] {
+        let Some(suite) = suite(&format!("[[override]]\ntests = '{tests}'\nexclusive = true\n")) else { return };
+        assert_as_pytest(&suite, suite.muster(&["--slots", "1"]));
+    }
+}
+
 /// The fixture is torn down before the first test returns its lock.
 #[test]
 fn failure_after_an_early_teardown_is_checked() {

@@ -306,7 +306,7 @@ fn locks(state: &State) -> Result<(), Violation> {
                     return violation("capacity", format!("the lock {lock:?} is held by {at:?} and by {other:?}"));
                 }
             }
-            if fit.exclusive && (session.lease_count() > 1 || session.alone != Some(token)) {
+            if session.is_taken_by(Some(fit)) && (session.lease_count() > 1 || session.alone != Some(token)) {
                 let (name, count) = (session.name(), session.lease_count());
                 return violation("capacity", format!("{at:?} wants {name} for itself, which holds {count} leases"));
             }

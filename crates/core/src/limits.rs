@@ -32,9 +32,13 @@ pub const SESSIONS_MAX: usize = 10_000;
 pub const WORKERS_DRAINED_MAX: usize = 10_000;
 /// Reserved names of disconnected workers with a certificate. The oldest is freed first.
 pub const RESERVED_NAMES_MAX: usize = 10_000;
-/// Leases one session may hold.
+/// Leases that one session may ask for.
 pub const SESSION_LEASES_MAX: u32 = 4_096;
-/// Grants in one plan.
+/// Leases that it may hold with the tests of whole programs. A larger program runs in several processes.
+pub const SESSION_PROGRAM_LEASES_MAX: u32 = 65_536;
+/// Tests of a program that a client can always add in one chunk, even with the longest names.
+pub const PROGRAM_UNCUT_TESTS_MAX: usize = 400;
+/// Grants in one plan. Its last program may exceed this.
 pub const PLAN_GRANTS_MAX: usize = 4_096;
 /// Tests of a suite's group or file that a session gets at once.
 pub const STRETCH_TASKS_MAX: u32 = 512;
@@ -143,6 +147,7 @@ const _: () = {
     assert!(HEARTBEAT_MS < RECONNECT_GRACE_MS && RECONNECT_GRACE_MS < LEASE_TTL_MS);
     assert!(LEASE_TTL_MS * 1_000 > ENTRY_ELAPSED_US_MAX, "one late entry alone cannot outlast a lease");
     assert!(PLAN_GRANTS_MAX >= SESSION_LEASES_MAX as usize);
+    assert!(PROGRAM_UNCUT_TESTS_MAX * 2 * wire::TASK_NAME_BYTES_MAX < wire::ADD_TASKS_BYTES_MAX);
     assert!(TASKS_LIVE_MAX >= wire::RUN_TASKS_MAX as u64);
     assert!(RUN_SUMMARIES_MAX >= RUNS_LIVE_MAX);
     assert!(CANCELLED_OPEN_MS_MAX > 2 * LEASE_TTL_MS, "a client has time to find another coordinator");

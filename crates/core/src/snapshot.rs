@@ -207,6 +207,7 @@ fn session_record(session: &Session) -> SnapshotSession {
         lease_ttl_ms: session.lease_ttl_ms,
         certified: session.certified,
         serial_groups: session.serial_groups,
+        one_at_a_time: session.one_at_a_time,
     }
 }
 
@@ -447,6 +448,7 @@ impl Reader {
             lease_ttl_ms: record.lease_ttl_ms,
             certified: record.certified,
             serial_groups: record.serial_groups,
+            one_at_a_time: record.one_at_a_time,
             ..Default::default()
         };
         let mut session = Session::new(record.id, worker);

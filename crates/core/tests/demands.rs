@@ -77,6 +77,17 @@ fn exclusive_task_has_worker_alone() {
 }
 
 #[test]
+fn single_slot_queues_an_exclusive_task() {
+    for (format, one_at_a_time, granted) in [(9, true, 3), (8, true, 1), (9, false, 1)] {
+        let mut world = World { format, ..world(vec![alone("a"), task("b"), alone("c")]) };
+        let name = "w".into();
+        world.register_as(RegisterWorker { name, slots: 1, leases_max: 9, one_at_a_time, ..Default::default() });
+        assert_eq!(world.schedule(), granted, "{format} {one_at_a_time}");
+        invariants::check(&world.state).expect("a consistent state");
+    }
+}
+
+#[test]
 fn waiting_exclusive_reserves_worker() {
     let small = |index: u32| task(&format!("small{index}"));
     let tasks = (0..40).map(|index| TaskSpec { priority: 1, ..small(index) }).chain([alone("alone")]).collect();

@@ -26,6 +26,7 @@ const LATER: [u128; LOG_ENTRY_FORMAT as usize - 1] = [
     0x3a813e25fd5a2c227929b182c69fd86d,
     0x4b6adda3c05960b39cfbafc1eab8efd7,
     0xeeafc4a08ec332c19a5b67ba40bc69cf,
+    0xe638fa9e48d62f71e1b28b4fb640e481,
 ];
 
 /// Combines the checksums of the states after each entry.

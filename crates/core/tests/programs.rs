@@ -3,18 +3,20 @@
 mod harness;
 
 use harness::World;
-use muster_core::schedule;
+use muster_core::limits::SESSION_PROGRAM_LEASES_MAX;
+use muster_core::{Refusal, schedule};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;
 
+fn task((program, at): (u32, u32)) -> TaskSpec {
+    let (name, priority) = (format!("p{program} t{at}"), -program.cast_signed());
+    TaskSpec { item: name.clone(), name, priority, group: WHOLE_GROUP_MIN + program, ..Default::default() }
+}
+
 /// Returns a run of programs with these numbers of tests, which begin in this order.
 fn programs(sizes: &[u32], one_at_a_time: bool) -> World {
     let tests = (0u32..).zip(sizes).flat_map(|(program, size)| (0..*size).map(move |at| (program, at)));
-    let task = |(program, at): (u32, u32)| {
-        let (name, priority) = (format!("p{program} t{at}"), -program.cast_signed());
-        TaskSpec { item: name.clone(), name, priority, group: WHOLE_GROUP_MIN + program, ..Default::default() }
-    };
     let runner = Some(RunnerSpec { programs: vec![TestProgram::default()], one_at_a_time, ..Default::default() });
     World::with_run(RunOptions { runner, ..Default::default() }, tests.map(task).collect())
 }
@@ -46,7 +48,56 @@ fn program_waits_until_all_its_tests_fit() {
 fn end_of_a_plan_divides_no_program() {
     let mut world = programs(&[2_100, 2_100], false);
     let sessions = ["a", "b"].map(|name| worker(&mut world, name, 4_096));
-    assert_eq!([(); 2].map(|()| grant(&mut world, &sessions)), [2_100; 2]);
+    assert_eq!(grant(&mut world, &sessions), 4_200);
+    assert!(world.state.sessions().all(|session| session.lease_count() == 2_100));
+}
+
+fn large_worker(program_leases_max: u32) -> RegisterWorker {
+    RegisterWorker { name: "w".into(), slots: 2, leases_max: 4_096, program_leases_max, ..Default::default() }
+}
+
+#[test]
+fn large_program_is_whole_from_format_nine() {
+    for (format, granted) in [(8, [4_096, 0]), (9, [5_000, 7])] {
+        let mut world = World { format, ..programs(&[5_000, 7], false) };
+        let session = world.register_as(large_worker(SESSION_PROGRAM_LEASES_MAX));
+        assert_eq!([(); 2].map(|()| grant(&mut world, &[session])), granted, "{format}");
+    }
+}
+
+#[test]
+fn large_program_waits_for_its_last_chunk() {
+    let mut world = World::new();
+    let runner = Some(RunnerSpec { programs: vec![TestProgram::default()], ..Default::default() });
+    world.open(RunOptions { runner, ..Default::default() }).expect("opened");
+    let session = worker(&mut world, "w", 4_096);
+    let chunks = [(0, 0..500, 0), (0, 500..600, 0), (1, 0..5, 605), (2, 0..500, 0)];
+    for (seq, (program, tests, granted)) in (0..).zip(chunks) {
+        world.add(seq, tests.map(|at| task((program, at))).collect()).expect("added");
+        assert_eq!(grant(&mut world, &[session]), granted, "{seq}");
+    }
+    world.seal(1_105).expect("sealed");
+    assert_eq!(grant(&mut world, &[session]), 500);
+}
+
+#[test]
+fn leases_for_programs_have_a_limit() {
+    let answer = World::new().apply(Kind::RegisterWorker(large_worker(SESSION_PROGRAM_LEASES_MAX + 1).into()));
+    assert!(matches!(answer, Err(Refusal::Invalid(_))), "{answer:?}");
+}
+
+#[test]
+fn group_of_a_suite_does_not_use_the_room_for_programs() {
+    let test =
+        |at: u32| TaskSpec { item: at.to_string(), name: at.to_string(), group: WHOLE_GROUP_MIN, ..Default::default() };
+    let options = RunOptions { runner: Some(RunnerSpec::default()), ..Default::default() };
+    let mut world = World::with_run(options, (0..5_000).map(test).collect());
+    let credits = [(world.register_as(large_worker(SESSION_PROGRAM_LEASES_MAX)), 1)].into();
+    for granted in [4_096, 1] {
+        let grants = schedule::plan(&world.state, &credits);
+        assert_eq!(grants.len(), granted);
+        world.apply(Kind::GrantLeases(GrantLeases { grants })).expect("granted");
+    }
 }
 
 #[test]

@@ -14,6 +14,7 @@
 //! | log entry | 6 | 0.1.0 | the joined end of pytest |
 //! | log entry | 7 | 0.1.0 | a failure that no other worker can confirm is retried |
 //! | log entry | 8 | 0.1.0 | the tests of a whole group share their amounts |
+//! | log entry | 9 | 0.1.0 | more leases for large programs; a worker with one slot queues exclusive tasks |
 //! | snapshot | 1 | 0.1.0 | first |
 //! | snapshot | 2 | 0.1.0 | has that of the newest log entry in it |
 //! | snapshot | 3 | 0.1.0 | the schedule of backups, and the last backup |
@@ -22,6 +23,7 @@
 //! | snapshot | 6 | 0.1.0 | the joined end of pytest |
 //! | snapshot | 7 | 0.1.0 | follows the log entry |
 //! | snapshot | 8 | 0.1.0 | whether a worker's groups share their amounts |
+//! | snapshot | 9 | 0.1.0 | whether a worker queues exclusive tasks |
 //! | backup | 1 | 0.1.0 | first |
 //! | archive | 1 | 0.1.0 | first |
 //! | spool | 1 | 0.1.0 | first |
@@ -37,7 +39,7 @@ use crate::v1::command::Kind;
 
 /// Version of [`crate::v1::LogEntry`]. Entries are written in the newest version that all members of the cluster can
 /// read.
-pub const LOG_ENTRY_FORMAT: u32 = 8;
+pub const LOG_ENTRY_FORMAT: u32 = 9;
 /// Version of snapshot files.
 pub const SNAPSHOT_FORMAT: u32 = LOG_ENTRY_FORMAT;
 /// Version of backup files.

@@ -17,6 +17,7 @@ mod main_loop;
 mod outputs;
 mod printed;
 mod runner;
+mod selection;
 mod stream;
 #[cfg(test)]
 mod testing;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_frameworks::limits::ADAPTER_BATCH_ITEMS_MAX;
 
 /// Maximum number of tests that are requested at once. It allows all tests of a program.
-pub(crate) const BATCH_ITEMS_MAX: u32 = 16_384;
+pub(crate) const BATCH_ITEMS_MAX: u32 = 65_536;
 /// Number of bytes that are read at a time.
 pub(crate) const READ_BYTES: usize = 64 << 10;
 /// Size of a pipe that keeps writes separate.
@@ -45,6 +45,8 @@ pub(crate) const OUTPUT_BYTES_MAX: u64 = 1 << 30;
 pub(crate) const NOBODYS_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of the test names that a Go process gets at once. An argument can have 128 KiB.
 pub(crate) const GO_NAMES_BYTES_MAX: usize = 120 << 10;
+/// The same for Rust's harness. It gets an argument for each name, and the system may allow only 2 MiB for all.
+pub(crate) const LIBTEST_NAMES_BYTES_MAX: usize = 512 << 10;
 /// Maximum time by which a Go program may exceed its `-timeout`, as in `go test`.
 pub(crate) const GO_LATE_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of failed subtests that a message names.

@@ -43,15 +43,7 @@ impl Runner {
         let mut libtest = Libtest::default();
         loop {
             self.link.say(&RunnerMessage::Want { items: BATCH_ITEMS_MAX, ordered: Ordered::No })?;
-            let batch = loop {
-                match self.link.hear()? {
-                    Some(KeeperMessage::Run(batch)) => break batch,
-                    Some(KeeperMessage::Drained {}) => {}
-                    Some(KeeperMessage::Stop {}) | None => return Ok(()),
-                    Some(other) => return Err(io::Error::other(format!("a message for a template: {other:?}"))),
-                }
-            };
-            let Batch { items, program, alone, company } = batch;
+            let Some(Batch { items, program, alone, company, more: _ }) = self.next_batch()? else { return Ok(()) };
             let program = program.ok_or_else(|| io::Error::other("the program of the tests is unknown"))?;
             let program = match muster_frameworks::described::resolve(program) {
                 Ok(program) => program,
@@ -70,6 +62,24 @@ impl Runner {
             self.execute(&mut libtest, &program, false, items)?;
             let waited = self.company.take().map(Company::over).transpose()?;
             waited.into_iter().flatten().try_for_each(|result| self.ended(result))?;
+        }
+    }
+
+    /// Waits for all parts of a batch. Returns `None` if the runner is to end.
+    fn next_batch(&mut self) -> io::Result<Option<Batch>> {
+        let mut items = Vec::new();
+        loop {
+            match self.link.hear()? {
+                Some(KeeperMessage::Run(mut batch)) => {
+                    items.append(&mut batch.items);
+                    if !batch.more {
+                        return Ok(Some(Batch { items, ..batch }));
+                    }
+                }
+                Some(KeeperMessage::Drained {}) => {}
+                Some(KeeperMessage::Stop {}) | None => return Ok(None),
+                Some(other) => return Err(io::Error::other(format!("a message for a template: {other:?}"))),
+            }
         }
     }
 

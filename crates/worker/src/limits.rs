@@ -10,7 +10,7 @@ pub const FRAME_BYTES_MAX: usize = 8 << 20;
 /// Number of bytes that are read at a time from the other side.
 pub(crate) const READ_BYTES: usize = 64 << 10;
 /// Maximum size of frames that the keeper has not read yet. With more than that, the keeper is considered stuck.
-pub(crate) const KEEPER_BACKLOG_BYTES_MAX: usize = 64 << 20;
+pub(crate) const KEEPER_BACKLOG_BYTES_MAX: usize = 256 << 20;
 /// Number of programs per run whose location in `PATH` is remembered.
 pub(crate) const PROGRAMS_FOUND_MAX: usize = 1_024;
 /// Maximum size of the complete output of one attempt. An attempt that prints more is killed.
@@ -97,8 +97,9 @@ pub(crate) const OUTPUT_READS_MAX: usize = muster_proto::limits::OUTPUT_READS_MA
 pub(crate) const OUTPUT_PART_BYTES_MAX: usize = muster_proto::limits::OUTPUT_CHUNK_BYTES_MAX;
 /// With less free space than this on the disk of the outputs, the disk may be the cause of a failure.
 pub(crate) const OUTPUT_DISK_FREE_BYTES_MIN: u64 = 64 << 10;
-/// Maximum size of frames that a runner has not read yet. With more than that, the runner is disconnected.
-pub(crate) const RUNNER_BACKLOG_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of frames that a runner has not read yet. With more than that, the runner is disconnected. All tests of
+/// a large program are sent at once.
+pub(crate) const RUNNER_BACKLOG_BYTES_MAX: usize = 256 << 20;
 /// Maximum number of connections that have not identified themselves yet.
 pub(crate) const RUNNER_STRANGERS_MAX: usize = 64;
 /// Maximum time that a forked runner may take to connect.
@@ -161,7 +162,11 @@ pub(crate) const SOCKET_PATH_BYTES_MAX: usize = 100;
 pub(crate) const RUNNER_BATCH_ITEM_BYTES_MAX: usize = 64 << 10;
 /// The same limit for a program whose tests run in one process. If there are too many names, the program gets them in
 /// another way.
-pub(crate) const RUNNER_TOGETHER_ITEM_BYTES_MAX: usize = 512 << 10;
+pub(crate) const RUNNER_TOGETHER_ITEM_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of the test names in one frame of a batch.
+pub(crate) const RUNNER_PART_ITEM_BYTES_MAX: usize = 512 << 10;
+/// Maximum number of tests in one frame of a batch.
+pub(crate) const RUNNER_PART_ITEMS_MAX: usize = 4_096;
 /// A batch whose tests are known to take less time than this is not divided, because more starts would cost more than
 /// they save.
 pub(crate) const RUNNER_BATCH_US_MIN: u64 = 20_000;
@@ -208,7 +213,8 @@ pub(crate) const SUBMODULES_MAX: usize = 1_000;
 const _: () = {
     assert!(RUNNER_PROPERTIES_BYTES_MAX + 3 * muster_proto::limits::MESSAGE_TEXT_BYTES_MAX < SPOOL_RECORD_BYTES_MAX);
     assert!(RUNNER_FRAME_BYTES_MAX < RUNNER_BACKLOG_BYTES_MAX);
-    assert!(RUNNER_TOGETHER_ITEM_BYTES_MAX * 8 <= RUNNER_FRAME_BYTES_MAX);
+    assert!(RUNNER_PART_ITEM_BYTES_MAX * 8 <= RUNNER_FRAME_BYTES_MAX);
+    assert!(RUNNER_TOGETHER_ITEM_BYTES_MAX * 8 <= RUNNER_BACKLOG_BYTES_MAX);
     assert!(TASK_SPEC_BYTES_MAX + MESSAGE_BYTES_MAX < FRAME_BYTES_MAX);
     assert!(FRAME_BYTES_MAX < KEEPER_BACKLOG_BYTES_MAX);
     assert!(SPOOL_RECORD_BYTES_MAX as u64 * 4 <= SPOOL_BYTES_MAX);

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_core::agent::Input;
+use muster_core::limits::SESSION_PROGRAM_LEASES_MAX;
 use muster_proto::v1::{
     Farewell, OutputPart, RegisterWorker, RestartAnswer, coordinator_message, keeper_event, worker_message,
 };
@@ -204,6 +205,8 @@ fn hello(config: &WorkerConfig) -> Result<RegisterWorker, WorkerError> {
         // Checked for each hello.
         shares_user: false,
         serial_groups: true,
+        program_leases_max: SESSION_PROGRAM_LEASES_MAX,
+        one_at_a_time: config.slots == 1,
     })
 }
 

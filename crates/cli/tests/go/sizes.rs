@@ -35,14 +35,14 @@ fn large_package_fills_only_one_slot() {
     module.muster(&["run", "./many/...", "--slots", "2", "--timeout", "60s"]).exits(0).says("2200 passed");
 }
 
-/// Together they have more tests than a worker can hold.
+/// One package has more tests than a worker asks for, and than one message to a runner has.
 #[test]
 fn large_module_divides_no_package() {
     let Some(module) = Module::new("whole") else { return };
-    for name in ["a", "b", "c"] {
-        package(&module, name, 1_500, "");
+    for (name, tests) in [("a", 300), ("b", 4_200), ("c", 300)] {
+        package(&module, name, tests, "");
     }
-    module.muster(&["run", "./many/...", "--slots", "8"]).exits(0).says("4500 selected = 4500 passed");
+    module.muster(&["run", "./many/...", "--slots", "8"]).exits(0).says("4800 selected = 4800 passed");
 }
 
 #[test]

@@ -44,6 +44,8 @@ pub(super) struct Waiting {
 pub(super) struct Credits {
     slots: u32,
     leases_max: u32,
+    /// The same limit while the leases are of whole programs.
+    program_leases_max: u32,
     average_us: Option<u64>,
     /// Number of leases that were requested and not yet received, as far as the worker knows.
     outstanding: u32,
@@ -55,7 +57,16 @@ pub(super) struct Credits {
 impl Credits {
     pub(super) fn new(slots: u32, leases_max: u32) -> Self {
         let leases_max = leases_max.max(slots);
-        Self { slots, leases_max, average_us: None, outstanding: 0, kind: Kind::Commands, alone: false }
+        let (program_leases_max, kind) = (leases_max, Kind::Commands);
+        Self { slots, leases_max, program_leases_max, average_us: None, outstanding: 0, kind, alone: false }
+    }
+
+    pub(super) fn with_program_leases(self, most: u32) -> Self {
+        Self { program_leases_max: self.leases_max.max(most), ..self }
+    }
+
+    fn has_programs(&self) -> bool {
+        matches!(self.kind, Kind::Programs | Kind::SerialPrograms)
     }
 
     /// Notes that a suite is being loaded whose tests only this worker will get.
@@ -118,7 +129,7 @@ impl Credits {
 
     /// Returns one slot's share of the leases to hold; `None` if the worker takes all that it can get anyway.
     pub(super) fn share_of_slot(&self, work: &Waiting) -> Option<u32> {
-        if matches!(self.kind, Kind::Programs | Kind::SerialPrograms) {
+        if self.has_programs() {
             return Some(1);
         }
         (!self.alone).then(|| self.target(work).div_ceil(self.slots.max(1)))
@@ -154,7 +165,8 @@ impl Credits {
     /// lost.
     pub(super) fn ask(&mut self, live: u32, unacknowledged: u32, work: &Waiting, refresh: bool) -> Option<u32> {
         let target = self.target(work);
-        let room = self.leases_max.saturating_sub(live).saturating_sub(unacknowledged);
+        let most = if self.has_programs() { self.program_leases_max } else { self.leases_max };
+        let room = most.saturating_sub(live).saturating_sub(unacknowledged);
         let wanted = target.saturating_sub(live.saturating_sub(work.deep)).min(room);
         let news = wanted.saturating_sub(self.outstanding);
         let low = if self.kind == Kind::Commands { self.slots } else { self.slots.saturating_mul(2) - 1 };

@@ -176,7 +176,7 @@ pub struct Agent {
 impl Agent {
     /// Creates a session that is about to begin. The same hello is sent on every stream.
     pub fn new(hello: RegisterWorker) -> Self {
-        let credits = Credits::new(hello.slots, hello.leases_max);
+        let credits = Credits::new(hello.slots, hello.leases_max).with_program_leases(hello.program_leases_max);
         Self {
             hello,
             session: None,

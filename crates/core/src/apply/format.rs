@@ -22,6 +22,9 @@ pub(super) fn as_written(format: u32, command: &mut Command) {
     if let Some(Kind::RegisterWorker(command)) = command.kind.as_mut().filter(|_| (1..8).contains(&format)) {
         command.serial_groups = false;
     }
+    if let Some(Kind::RegisterWorker(command)) = command.kind.as_mut().filter(|_| (1..9).contains(&format)) {
+        (command.program_leases_max, command.one_at_a_time) = (0, false);
+    }
     if format != 1 {
         return;
     }

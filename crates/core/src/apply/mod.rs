@@ -34,7 +34,7 @@ use muster_proto::v1::command::Kind;
 use muster_proto::v1::{AttemptReport, CancelMode, CancelReason, Cause, Command, LogEntry, TaskRef};
 
 use crate::effect::{Applied, Effect, Refusal, Reply};
-use crate::limits::TASKS_BRIEF_MAX;
+use crate::limits::{PLAN_GRANTS_MAX, TASKS_BRIEF_MAX};
 use crate::planted::{self, Bug};
 use crate::{LogPosition, State};
 
@@ -83,12 +83,12 @@ impl State {
     }
 
     /// Returns true if the time to apply the entry may depend on the number of tasks, not only on its commands. That is
-    /// so with many tasks, if the entry can end runs or lose workers, or if a deadline has passed.
+    /// so with many tasks, if the entry can end runs, lose workers or grant a large program, or if a deadline has passed.
     pub fn may_take_long(&self, entry: &LogEntry) -> bool {
         let now = self.stored.log_time.advanced(entry.elapsed_us);
-        let is_brief = |command: &Command| {
-            use Kind::{AddTasks, AdvanceTime, GrantLeases, OpenRun};
-            matches!(command.kind, Some(OpenRun(_) | AddTasks(_) | GrantLeases(_) | AdvanceTime(_)))
+        let is_brief = |command: &Command| match &command.kind {
+            Some(Kind::GrantLeases(plan)) => plan.grants.len() <= PLAN_GRANTS_MAX,
+            kind => matches!(kind, Some(Kind::OpenRun(_) | Kind::AddTasks(_) | Kind::AdvanceTime(_))),
         };
         let is_late = self.index.deadlines.first().is_some_and(|(at, _)| *at <= now);
         self.index.live_tasks > TASKS_BRIEF_MAX && (is_late || !entry.commands.iter().all(is_brief))

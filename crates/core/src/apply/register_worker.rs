@@ -7,7 +7,7 @@ use muster_proto::v1::{Cause, CauseKind, Outcome, RegisterWorker};
 use super::{Answer, Context};
 use crate::State;
 use crate::effect::{Effect, Refusal, Reply};
-use crate::limits::{SESSION_LEASES_MAX, SESSIONS_MAX};
+use crate::limits::{SESSION_LEASES_MAX, SESSION_PROGRAM_LEASES_MAX, SESSIONS_MAX};
 use crate::state::Session;
 
 /// Longest name of a worker, in bytes.
@@ -94,6 +94,12 @@ fn check(command: &RegisterWorker) -> Result<(), Refusal> {
         let (slots, leases) = (command.slots, command.leases_max);
         return Err(Refusal::Invalid(format!(
             "worker {name:?} declares {slots} slots and {leases} leases; 1 <= slots <= leases <= {SESSION_LEASES_MAX}"
+        )));
+    }
+    if command.program_leases_max > SESSION_PROGRAM_LEASES_MAX {
+        let leases = command.program_leases_max;
+        return Err(Refusal::Invalid(format!(
+            "worker {name:?} declares {leases} leases for programs; the limit is {SESSION_PROGRAM_LEASES_MAX}"
         )));
     }
     Ok(())

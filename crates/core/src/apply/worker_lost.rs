@@ -39,7 +39,7 @@ impl State {
         for (token, task) in &leases {
             self.end_attempt(context, super::ending::report_of_loss(context, *task, *token, outcome, why.clone()));
         }
-        let attempts = u32::try_from(leases.len()).expect("bounded by SESSION_LEASES_MAX");
+        let attempts = u32::try_from(leases.len()).expect("bounded by SESSION_PROGRAM_LEASES_MAX");
         let session = self.stored.sessions.remove(&id).expect("the caller found it");
         self.reserve_name(context, &session);
         self.index.settle_due = true;

@@ -22,7 +22,8 @@
 //! In a suite, each such grant brings a [`stretch`] of a group or file. Only a session with an idle slot joins a group that
 //! others have begun. It then comes before them, and takes the next tests instead of the last.
 //!
-//! A test program runs once with all its tests. So a session gets them in one plan, or else waits for room.
+//! A test program runs once with all its tests. So a session gets them in one plan, or else waits for room. A large one
+//! arrives in several chunks, so it waits for the next program or the seal.
 //!
 //! [`grant_ahead`] grants tasks that are only being added, where nothing else waits.
 
@@ -53,7 +54,7 @@ pub(crate) use work::has_stretches;
 use work::{Pick, Work};
 
 /// Plans leases for sessions that want some. `credits` is the number that each of them would take now. Returns at most
-/// [`PLAN_GRANTS_MAX`] grants.
+/// [`PLAN_GRANTS_MAX`] grants, and the rest of the last program.
 pub fn plan(state: &State, credits: &BTreeMap<u64, u32>) -> Vec<Grant> {
     let mut rooms = Rooms::of(state, credits);
     if rooms.is_empty() {
@@ -116,6 +117,9 @@ impl<'a> Plan<'a> {
 
     /// Offers work that no session has begun to the session that fits best.
     fn offer(&mut self, pick: Pick) {
+        if pick.group >= WHOLE_GROUP_MIN && self.work.program_may_grow(pick) {
+            return self.work.skip(pick);
+        }
         let rest = self.rooms.rest_of_group(pick, &self.work);
         let fits_rest = |room: &SessionCapacity<'_>| rest.iter().all(|queue| room.fits(*queue, 0, &self.work));
         let room =
@@ -145,7 +149,8 @@ impl<'a> Plan<'a> {
 
     /// Grants a task. The session also gets the rest of its whole group or its stretch, however many leases it asked for.
     fn grant(&mut self, room: usize, pick: Pick) {
-        if self.program_must_wait(room, pick) {
+        let program_size = self.work.program_size(pick);
+        if program_size > 0 && self.program_must_wait(room, pick, program_size) {
             // Otherwise smaller work would keep taking the room.
             return self.rooms.close(room);
         }
@@ -155,7 +160,8 @@ impl<'a> Plan<'a> {
             None if self.work.is_whole(pick.queue, pick.group) => Stretch { tasks_max: u32::MAX, us_max: u64::MAX },
             None => return,
         };
-        let end = PLAN_GRANTS_MAX.min((self.grants.len() - 1).saturating_add(tasks_max as usize));
+        let more = (tasks_max as usize - 1).min(self.rooms.queue_left(room));
+        let end = if program_size > 0 { usize::MAX } else { PLAN_GRANTS_MAX.min(self.grants.len() + more) };
         // The time of a group's first test includes the setup, which a shorter stretch would not save.
         let (mut last, mut us) = (pick, if pick.group == 0 { self.work.expected_us(pick) } else { 0 });
         while self.grants.len() < end
@@ -169,10 +175,10 @@ impl<'a> Plan<'a> {
         }
     }
 
-    fn program_must_wait(&self, room: usize, pick: Pick) -> bool {
-        let tests = self.work.program_size(pick);
-        let fits = || self.rooms.holds_program(room, tests, PLAN_GRANTS_MAX - self.grants.len());
-        tests > 0 && (!fits() || self.rooms.would_hold_up(room, (self.work.run(pick.queue), pick.group)))
+    fn program_must_wait(&self, room: usize, pick: Pick, tests: usize) -> bool {
+        self.work.program_may_grow(pick)
+            || !self.rooms.holds_program(room, tests)
+            || self.rooms.would_hold_up(room, (self.work.run(pick.queue), pick.group))
     }
 
     fn grant_one(&mut self, room: usize, pick: Pick) {

@@ -9,6 +9,7 @@ use super::planned::Planned;
 use super::turns::Turns;
 use super::work::{Pick, QueueId, Work};
 use crate::State;
+use crate::limits::SESSION_LEASES_MAX;
 use crate::planted::{self, Bug};
 use crate::state::fits::ANY;
 use crate::state::groups::GroupKey;
@@ -185,11 +186,17 @@ impl<'a> Rooms<'a> {
         }
     }
 
-    /// Returns true if the session and the plan have room for a program with so many tests. One that is too large for
-    /// the session needs half of its leases, so that it has few parts and need not wait for an idle session.
-    pub(super) fn holds_program(&self, at: usize, tests: usize, grants_left: usize) -> bool {
+    /// Returns true if the session has room for a program with so many tests. One that is too large for the session
+    /// needs half of its leases, so that it has few parts and need not wait for an idle session.
+    pub(super) fn holds_program(&self, at: usize, tests: usize) -> bool {
         let (most, left) = (self.rooms[at].session.leases_max() as usize, self.rooms[at].leases_left as usize);
-        left.min(grants_left) >= if tests > most { most / 2 } else { tests }
+        left >= if tests > most { most / 2 } else { tests }
+    }
+
+    /// Returns the number of tasks by which a stretch or group may grow. Only programs may fill the session beyond that.
+    pub(super) fn queue_left(&self, at: usize) -> usize {
+        let room = &self.rooms[at];
+        SESSION_LEASES_MAX.saturating_sub(room.session.leases_max() - room.leases_left) as usize
     }
 
     /// Returns true if a program would wait behind another one in this session, while other sessions may become free.
@@ -262,7 +269,7 @@ impl<'a> Rooms<'a> {
         room.credits = room.credits.saturating_sub(1);
         room.leases_left = room.leases_left.saturating_sub(1);
         room.granted = true;
-        if fit.is_some_and(|fit| fit.exclusive) && !planted::is(Bug::ShareExclusive) {
+        if room.session.is_taken_by(fit) && !planted::is(Bug::ShareExclusive) {
             room.credits = 0;
         }
         room.idle = room.idle.saturating_sub(room.session.slots_of(fit));
@@ -396,7 +403,7 @@ impl<'a> SessionCapacity<'a> {
         self.trust_in(work.run(queue)).allows(fit)
             && self.session.could_ever_fit(fit)
             && self.session.has_company_for(fit)
-            && !(self.granted && fit.is_some_and(|fit| fit.exclusive))
+            && !(self.granted && self.session.is_taken_by(fit))
             && self.planned.has_free(fit, work.serial_group(queue, begun))
     }
 

@@ -15,6 +15,7 @@ use super::share::{RunDue, Shares};
 use super::stretch::{Stretch, file_of};
 use super::turns::{Order, Turns};
 use crate::State;
+use crate::limits::PROGRAM_UNCUT_TESTS_MAX;
 use crate::state::groups::GroupKey;
 use crate::state::queues::{Head, Queues};
 use crate::state::ready::{Ready, group_length_us};
@@ -335,6 +336,11 @@ impl<'a> Work<'a> {
             false => tests.len(),
         };
         ready.map(own).sum()
+    }
+
+    /// Returns true if more tests of the task's program may be on their way.
+    pub(super) fn program_may_grow(&self, pick: Pick) -> bool {
+        self.lines[pick.queue.0].run.may_continue(pick.index) && self.program_size(pick) > PROGRAM_UNCUT_TESTS_MAX
     }
 
     /// Returns the limits of a stretch of this group, or of a file if the group is 0; `None` if there are no stretches.

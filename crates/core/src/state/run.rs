@@ -254,6 +254,12 @@ impl Run {
         self.options.groups_pinned && self.has_programs() && program(one) != program(other)
     }
 
+    /// Returns true if the next chunk could continue the program of this task.
+    pub(crate) fn may_continue(&self, index: u32) -> bool {
+        let (last, group) = (self.task_count().saturating_sub(1), |index| self.task(index).map(Task::group));
+        !self.sealed && group(index) == group(last) && !self.take_turns(index, last)
+    }
+
     /// Returns true if all tasks without a result are leased and no more tasks can come.
     pub fn is_drained(&self) -> bool {
         self.sealed && self.ledger.pending + self.ledger.suspect == 0 && self.ledger.leased > 0

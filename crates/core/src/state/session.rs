@@ -24,6 +24,8 @@ pub struct Session {
     pub(crate) certified: bool,
     /// The worker runs a whole group of a suite one test at a time.
     pub(crate) serial_groups: bool,
+    /// The worker never runs two tasks at once.
+    pub(crate) one_at_a_time: bool,
     pub(crate) draining: bool,
     /// Longest lease time that any leader sent to the worker.
     pub(crate) lease_ttl_ms: u64,
@@ -50,12 +52,13 @@ impl Session {
             name: worker.name.into(),
             nonce: worker.nonce,
             slots: worker.slots,
-            leases_max: worker.leases_max,
+            leases_max: worker.leases_max.max(worker.program_leases_max),
             labels: worker.labels.into_iter().map(|label| (label.key, label.value)).collect(),
             resources: worker.resources.into_iter().map(|resource| (resource.name, resource.amount)).collect(),
             process: worker.process,
             certified: worker.certified,
             serial_groups: worker.serial_groups,
+            one_at_a_time: worker.one_at_a_time,
             draining: false,
             lease_ttl_ms: worker.lease_ttl_ms,
             leases: BTreeMap::new(),
@@ -110,7 +113,7 @@ impl Session {
 
     /// Returns the number of leases that the session holds.
     pub fn lease_count(&self) -> u32 {
-        u32::try_from(self.leases.len()).expect("bounded by SESSION_LEASES_MAX")
+        u32::try_from(self.leases.len()).expect("bounded by SESSION_PROGRAM_LEASES_MAX")
     }
 
     /// Returns the slots that the leases take now, or will take when they start. This can exceed the worker's slots.
@@ -130,8 +133,12 @@ impl Session {
 
     /// Returns true if exclusive use does not forbid one more lease of a task with this fit.
     pub(crate) fn has_company_for(&self, fit: Option<&Fit>) -> bool {
-        let alone = fit.is_some_and(|fit| fit.exclusive);
-        planted::is(Bug::ShareExclusive) || !(self.is_taken() || alone && self.lease_count() > 0)
+        planted::is(Bug::ShareExclusive) || !(self.is_taken() || self.is_taken_by(fit) && self.lease_count() > 0)
+    }
+
+    /// Returns true if a task with this fit must be the session's only lease.
+    pub(crate) fn is_taken_by(&self, fit: Option<&Fit>) -> bool {
+        !self.one_at_a_time && fit.is_some_and(|fit| fit.exclusive)
     }
 
     /// Returns true if the session gets no new leases.
@@ -192,7 +199,7 @@ impl Session {
     pub(crate) fn hold(&mut self, token: u64, task: TaskRef, fit: Option<&Fit>, serial: Option<GroupKey>) {
         let before = self.leases.insert(token, task);
         assert!(before.is_none(), "token {token} is granted once");
-        if fit.is_some_and(|fit| fit.exclusive) {
+        if self.is_taken_by(fit) {
             self.alone = Some(token);
         }
         self.taken_slots += self.slots_of(fit);

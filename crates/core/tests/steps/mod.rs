@@ -303,6 +303,7 @@ fn hello(worker: u8, process: u8) -> RegisterWorker {
         leases_max: 2 + u32::from(worker),
         resources: vec![Resource { name: "memory".into(), amount: 2 + u64::from(worker) }],
         serial_groups: worker > 0,
+        one_at_a_time: worker == 0,
         process: Some(identity),
         ..RegisterWorker::default()
     }

@@ -62,6 +62,9 @@ pub struct Batch {
     /// Names of the program's tests among which these tests run, in listed order.
     #[serde(default, skip_serializing_if = "is_default")]
     pub company: Vec<String>,
+    /// More tests of this batch follow in the next message. The other fields are those of the last one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub more: bool,
 }
 
 /// A test to run.

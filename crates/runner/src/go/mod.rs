@@ -22,6 +22,7 @@ use muster_frameworks::runner_protocol::{Item, Program};
 
 use crate::limits::GO_NAMES_BYTES_MAX;
 use crate::runner::Runner;
+use crate::selection::{is_all, split_off_later};
 use batch::BatchProcess;
 use flags::TestFlags;
 use test::Test;
@@ -37,26 +38,13 @@ pub(crate) fn execute(runner: &mut Runner, program: &Program, alone: bool, items
     let mut tests: BTreeMap<String, Test> =
         named.into_iter().map(|(name, item)| (name, Test::new(item, alone || asked.verbose))).collect();
     while !tests.is_empty() {
-        let behind = behind(&tests, alone).filter(|_| alone || !is_all(program, tests.len()));
-        let rest = behind.map(|name| tests.split_off(&name)).unwrap_or_default();
+        let rest = split_off_later(&mut tests, program, alone, GO_NAMES_BYTES_MAX);
         let profile = asked.profile.as_ref().map(|_| coverage::own_in(&runner.dir, runner.id));
         let program = told(program, &asked, profile.as_deref(), tests.keys().map(String::as_str));
         BatchProcess::new(&program, &asked, alone, &mut tests).run(runner)?;
         tests.extend(rest);
     }
     Ok(())
-}
-
-/// Returns the first test that needs another process. A test that runs alone shares its process with no other, and the
-/// names must fit into one argument.
-fn behind(tests: &BTreeMap<String, Test>, alone: bool) -> Option<String> {
-    let mut bytes = 0;
-    let mut fits = |name: &String| {
-        bytes += name.len() + 1;
-        bytes <= GO_NAMES_BYTES_MAX
-    };
-    let mut names = tests.keys().enumerate();
-    names.find(|(at, name)| *at > 0 && (alone || !fits(name))).map(|(_, name)| name.clone())
 }
 
 /// Returns the program with arguments that select these tests. They come before all others, because the program ignores
@@ -85,10 +73,4 @@ fn told<'a>(
     let at = first_argument(&program.argv);
     told.argv.splice(at..at, run.map(|run| format!("{RUN}{run}")).into_iter().chain(profile));
     told
-}
-
-/// Returns true if so many tests are all that `go test` would run. Then the program gets the user's own selection, which a
-/// `TestMain` may look at.
-fn is_all(program: &Program, tests: usize) -> bool {
-    tests as u64 == u64::from(program.tests)
 }

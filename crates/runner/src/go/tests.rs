@@ -121,14 +121,6 @@ fn test_names_precede_other_arguments() {
 }
 
 #[test]
-fn excess_names_go_to_a_new_process() {
-    let tests = |names: &[String]| names.iter().map(|name| (name.clone(), Test::new(Item::default(), false))).collect();
-    let long = ["a", "b", "c"].map(|first| first.repeat(GO_NAMES_BYTES_MAX / 2));
-    assert_eq!(behind(&tests(&long), false).as_ref(), Some(&long[2]));
-    assert_eq!((behind(&tests(&long[..1]), true), behind(&tests(&long), true).as_ref()), (None, Some(&long[1])));
-}
-
-#[test]
 fn process_gets_own_profile_and_marks() {
     let words = ["/b", "-test.v=test2json", "-test.coverprofile=/all", "-test.v=true"];
     let told = ["/b", "-test.run=^(TestA|TestÄ)$", "-test.coverprofile=/own", "-test.v=test2json"];

@@ -6,6 +6,8 @@ use std::path::Path;
 use muster_frameworks::cargo::harness_words::Words;
 use muster_frameworks::runner_protocol::Program;
 
+use crate::selection::is_all;
+
 /// Variable with the harness's number of threads. An argument overrides it.
 const THREADS_VARIABLE: &str = "RUST_TEST_THREADS";
 /// Variable that stops the harness from capturing the output of tests, unless it is 0.
@@ -53,7 +55,7 @@ impl Call {
         if nocapture.is_some() {
             program.env.push((NOCAPTURE_VARIABLE.to_owned(), "0".to_owned()));
         }
-        let all = matches!(scope, Scope::Together { .. }) && names.len() as u64 == u64::from(program.tests);
+        let all = matches!(scope, Scope::Together { .. }) && is_all(&program, names.len());
         let last = if all { words.last.clone() } else { words.last_without_filters() };
         let mut args = if all { words.selecting } else { names.iter().map(|name| (*name).to_owned()).collect() };
         if !all {

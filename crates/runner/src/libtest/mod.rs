@@ -19,14 +19,15 @@ mod sections;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
 use muster_frameworks::runner_protocol::{Item, Program};
 
-use crate::limits::AGAIN_MAX;
+use crate::limits::{AGAIN_MAX, LIBTEST_NAMES_BYTES_MAX};
 use crate::runner::Runner;
+use crate::selection::{is_all, split_off_later};
 use crate::unrunnable::not_here;
 use batch::BatchProcess;
 use call::{Call, Scope};
@@ -83,8 +84,7 @@ impl Libtest {
                 alone::execute(runner, program, &item, &mut begun, alone::Judged::BySummary)?;
                 continue;
             }
-            let chosen = if alone { first.clone() } else { String::new() };
-            let rest = if alone { waiting.split_off(&(chosen + "\0")) } else { BTreeMap::new() };
+            let rest = split_off_later(&mut waiting, program, alone, LIBTEST_NAMES_BYTES_MAX);
             let log = log_of(&mut self.log, runner)?;
             let names: Vec<&str> = waiting.keys().map(String::as_str).collect();
             let call = Call::new(program, &names, scope, log.path());
@@ -111,7 +111,7 @@ impl Libtest {
         mut items: Vec<Item>,
     ) -> io::Result<()> {
         let mut begun = BTreeSet::new();
-        if program.together && !alone && items.len() as u64 == u64::from(program.tests) {
+        if program.together && !alone && is_all(program, items.len()) {
             let log = log_of(&mut self.log, runner)?;
             items = mimic::execute(runner, program, log, &mut begun, items)?;
         }

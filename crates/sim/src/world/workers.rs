@@ -69,6 +69,8 @@ impl Worker {
             recorded: Vec::new(),
             shares_user: false,
             serial_groups: false,
+            program_leases_max: 0,
+            one_at_a_time: false,
         }
     }
 

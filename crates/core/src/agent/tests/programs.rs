@@ -14,3 +14,11 @@ fn program_counts_as_one_task() {
         assert!(matches!(actions.last(), Some(Action::Send(Kind::Credits(credits))) if credits.leases == wanted));
     }
 }
+
+#[test]
+fn large_program_leaves_room_for_other_slots() {
+    let mut credits = super::super::credits::Credits::new(2, 10).with_program_leases(100);
+    credits.received(&[Lease { batched: true, group: muster_proto::limits::WHOLE_GROUP_MIN, ..lease(1) }]);
+    let work = super::super::credits::Waiting { deep: 49, ..Default::default() };
+    assert_eq!(credits.ask(50, 0, &work, false), Some(1));
+}

@@ -55,7 +55,7 @@ impl Keeper {
                     // to end, or is idle.
                     StartCheck::TooFewGpus => (at, passed_over) = (at + 1, true),
                 },
-                Use::Waits => at += 1,
+                Use::Waits => at += 1 + self.waiting_behind(at),
                 Use::IsHeldUp => (at, passed_over) = (at + 1, true),
                 Use::Never(why) => self.refuse(at, &why),
                 Use::Moved => {}
@@ -66,6 +66,16 @@ impl Keeper {
             None if passed_over => Next::NoRoom,
             None => Next::Nothing,
         }
+    }
+
+    /// Returns the number of directly following tests that wait for the same reason. A program can have thousands.
+    fn waiting_behind(&self, at: usize) -> usize {
+        let kind = |start: &Start| (run_of(start), start.group, is_shared(start), Needs::of(start));
+        let own @ (run, _, is_shared, _) = kind(&self.queue[at]);
+        if !is_shared || self.is_suite(run) || !self.runners.doubtful.is_empty() {
+            return 0;
+        }
+        self.queue.range(at + 1..).take_while(|start| kind(start) == own).count()
     }
 
     fn use_of(&mut self, at: usize, now: Now) -> Use {

@@ -16,6 +16,7 @@ use super::super::spawn::Failure;
 use super::super::state::{Keeper, Now};
 use super::doubt::company_of;
 use super::order::CatchUp;
+use super::parts::in_parts;
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
 use super::process::{Opening, Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
@@ -202,7 +203,8 @@ impl Keeper {
         let alone = runner.isolated || program.is_some_and(|program| program.alone);
         let company = if items[0].in_order { company_of(&batch) } else { Vec::new() };
         let program = program.map(|program| Program::of(program_of(first), program));
-        let told = hub.tell(runner.id, &KeeperMessage::Run(Batch { items, program, alone, company }));
+        let parts = in_parts(Batch { items, program, alone, company, more: false });
+        let told = parts.into_iter().all(|part| hub.tell(runner.id, &KeeperMessage::Run(part)));
         (runner.wants, runner.group) = (false, group);
         runner.told_drained = false;
         runner.stay = Stay::default();

@@ -18,6 +18,7 @@ mod hub;
 mod interrupted;
 mod limit;
 mod order;
+mod parts;
 mod pick;
 mod process;
 mod recall;
