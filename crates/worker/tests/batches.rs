@@ -99,6 +99,14 @@ fn timeout_blames_only_the_slow_test() {
 }
 
 #[test]
+fn needless_want_does_not_lift_the_time_limit() {
+    let mut keeper = keeper(1);
+    let asks = Start { timeout_ms: 50, group: 9, ..test(&keeper, 1, "b ask") };
+    let next = Start { group: 9, ..test(&keeper, 2, "b x") };
+    assert_eq!(run_all(&mut keeper, vec![asks, next])[&1].cause(), StopCause::Timeout);
+}
+
+#[test]
 fn output_flood_stops_only_one_test() {
     let mut keeper = told(Keeper::start_with(1, &["--output-bytes-max", "100000"]));
     let starts = ["a flood", "a 2", "a 3"].iter().zip(1..).map(|(item, token)| test(&keeper, token, item)).collect();

@@ -184,6 +184,13 @@ fn batch_runner(own: &Own) {
                 "hang" => loop {
                     std::thread::park();
                 },
+                "ask" => {
+                    // This simulates a `want` that has crossed the batch, in a test that hangs until it is answered.
+                    link.say(json!({"type": "want", "items": 100}));
+                    if link.hear()["type"] == "stop" {
+                        exit(0);
+                    }
+                }
                 "flood" => {
                     let output = item["output"].as_str().expect("a path");
                     std::fs::write(output, vec![b'x'; 200_000]).expect("writable");

@@ -18,7 +18,8 @@ impl Keeper {
         let of_runners = runners.flat_map(move |runner| {
             let stay = runner.stay.until_ms();
             // Only one of the two counts: a time in the past would keep the keeper awake.
-            let hold = runner.holds_since_ms.map(|since| since + RUNNER_HOLD_MS_MAX).filter(|_| stay.is_none());
+            let holds = stay.is_none() && runner.fed.is_empty();
+            let hold = runner.holds_since_ms.map(|since| since + RUNNER_HOLD_MS_MAX).filter(|_| holds);
             let left = !runner.stopping && self.runners.suites.waiting_of(runner.run) > 0;
             let over = runner.session_over_ms.filter(|_| left).map(|since_ms| since_ms + SESSION_OVER_MS);
             let answer = hold.into_iter().chain(stay).chain(runner.gathers.until_ms()).chain(over);

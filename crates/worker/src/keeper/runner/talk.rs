@@ -160,7 +160,8 @@ impl Keeper {
         }
         if !runner.current.is_empty() {
             runner.holds_since_ms = Some(now.monotonic_ms);
-            slot.attempt.iter_mut().for_each(|process| process.unlimit());
+            // A runner that has tests does not wait, and may get no answer.
+            slot.attempt.iter_mut().filter(|_| runner.fed.is_empty()).for_each(|process| process.unlimit());
         }
     }
 
