@@ -8,6 +8,7 @@ use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
+use support::suite::Suite;
 use support::terminal::open;
 use support::{Sandbox, until};
 
@@ -62,6 +63,21 @@ fn progress_gives_way_to_the_report() {
     assert!(text.contains("\\x1b[2Jno"), "{text:?}");
     let end = text.rsplit_once("selected = ").expect("the ledger").1;
     assert!(!end.contains("waits  ") && !end.contains("1 of 2"), "the region is gone at the end: {end:?}");
+}
+
+/// An error of the system may be a collision, so its check waits for the other slot.
+#[test]
+fn failure_is_shown_while_it_waits_for_its_check() {
+    let (waits, fails) = ("def test_waits(): open('gate').read()\n", "def test_fails(): raise OSError(98, 'in use')\n");
+    let Some(suite) = Suite::new(&[("test_a.py", waits), ("test_b.py", fails)]) else { return };
+    suite.sandbox.fifo("gate");
+    let line = format!("run --slots 2 --independent --color never --python {}", suite.python.display());
+    let terminal = Terminal::start(&suite.sandbox, &line);
+    let shown = ["0 of 2 · 1 failure to check", "to check  test_b.py::test_fails"];
+    until(|| shown.iter().all(|text| terminal.text().contains(text)), || terminal.text());
+    suite.sandbox.release("gate");
+    let (code, text) = terminal.wait();
+    assert!(code == Some(1) && text.contains("1 passed + 1 failed"), "{text:?}");
 }
 
 #[test]

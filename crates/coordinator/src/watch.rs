@@ -26,7 +26,7 @@ use crate::limits::{PROGRESS_MS_MIN, WATCH_GATHER_MS, WATCH_MESSAGES_MAX, WATCHE
 use crate::query::{self, QueryError};
 use crate::shared::Shared;
 use crate::watch::feed::{Feed, FeedStream, NotTaken, feed};
-use crate::watch::running::RunningAttempt;
+use crate::watch::running::Shown;
 use crate::watch::signals::{Signal, note};
 
 /// Stream of watch events that a client receives.
@@ -198,8 +198,8 @@ impl Watch {
 
     /// Sends progress if attempts run or something changed.
     async fn send_progress(&mut self) -> Result<(), Cut> {
-        let running = self.shared.running.longest(self.run);
-        if running.is_empty() && !self.progress_due {
+        let running = self.shared.running.shown(self.run);
+        if running == Shown::default() && !self.progress_due {
             return Ok(());
         }
         self.progress_due = false;
@@ -233,10 +233,10 @@ async fn turned_true(flag: &mut watch::Receiver<bool>) {
     }
 }
 
-fn progress(state: &State, run: u64, running: &[RunningAttempt], now: Duration) -> Option<Progress> {
+fn progress(state: &State, run: u64, shown: &Shown, now: Duration) -> Option<Progress> {
     let run = state.run(run)?;
     let us = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-    let running = running.iter().filter_map(|attempt| {
+    let running = shown.running.iter().filter_map(|attempt| {
         Some(Running {
             index: attempt.index,
             name: run.task(attempt.index)?.name().to_owned(),
@@ -252,6 +252,8 @@ fn progress(state: &State, run: u64, running: &[RunningAttempt], now: Duration) 
         // The estimate is total test time, which the slots work off in parallel.
         remaining_us: state.remaining_us(run).map_or(0, |us| us / u64::from(slots.max(1))),
         slots,
+        doubtful: u32::try_from(shown.doubtful_count).unwrap_or(u32::MAX),
+        doubtful_names: shown.doubtful.iter().filter_map(|at| Some(run.task(at.index)?.name().to_owned())).collect(),
     })
 }
 

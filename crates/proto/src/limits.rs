@@ -45,6 +45,8 @@ pub const PROPERTIES_BYTES_MAX: usize = 8 << 10;
 pub const PAGE_ROWS_MAX: u32 = 1_000;
 /// Maximum number of running tests in one progress message.
 pub const PROGRESS_RUNNING_MAX: usize = 8;
+/// Maximum number of named failures that wait for their check, in one progress message.
+pub const PROGRESS_DOUBTFUL_MAX: usize = 3;
 /// Maximum size of one output chunk.
 pub const OUTPUT_CHUNK_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of blob bytes in one message.

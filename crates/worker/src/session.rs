@@ -1,22 +1,17 @@
 //! One session of a worker: carries out the agent's decisions, with a keeper and a stream.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::{OsStr, OsString};
 use std::io;
-use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use bytes::Bytes;
 use muster_core::agent::{Action, Agent, Input};
 use muster_proto::resource::{GPU, amount_of};
 use muster_proto::v1::{
-    Acknowledge, EndRunners, KeeperExited, Lease, ListTests, Prepare, ProcessIdentity, RegisterWorker, RunContext,
-    Start, Stop, StopCause, keeper_event, keeper_request, worker_message,
+    Acknowledge, EndRunners, KeeperExited, Lease, Prepare, ProcessIdentity, RegisterWorker, RunContext, Start, Stop,
+    StopCause, keeper_event, keeper_request, worker_message,
 };
 use tokio::task::JoinHandle;
-
-use muster_frameworks::{BATCH_PLUGIN, LIST_WORD, pytest};
 
 use crate::Control;
 use crate::WorkerConfig;
@@ -42,6 +37,7 @@ mod files;
 pub(crate) mod keeper_client;
 mod leaving;
 pub(crate) mod outputs;
+mod own_programs;
 mod probe;
 pub(crate) mod retention;
 mod session_end;
@@ -247,46 +243,6 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Replaces the placeholder for muster's own plugin file with its path. If the file cannot be written, the
-    /// placeholder stays, and the start of the runner reports that the file does not exist.
-    fn fill_in_plugin(&self, context: &mut RunContext) {
-        let Some(runner) = &mut context.runner else { return };
-        if runner.plugin == BATCH_PLUGIN {
-            runner.argv = self.config.runner_command.iter().map(|word| word.as_bytes().to_vec().into()).collect();
-            return;
-        }
-        if runner.plugin == pytest::PLUGIN {
-            self.fill_in_place(&mut runner.argv);
-        }
-    }
-
-    fn fill_in_place(&self, argv: &mut [Bytes]) {
-        let place = pytest::PLUGIN_ARGUMENT.as_bytes();
-        if !argv.iter().any(|arg| arg == place) {
-            return;
-        }
-        match pytest::install(&self.config.data.plugins()) {
-            Ok(path) => {
-                let path: Bytes = path.into_os_string().into_encoded_bytes().into();
-                argv.iter_mut().filter(|arg| *arg == place).for_each(|arg| arg.clone_from(&path));
-            }
-            Err(error) => tracing::error!("cannot write muster's own files for pytest: {error}"),
-        }
-    }
-
-    /// Returns the command that starts muster's own lister, which starts `argv`. It contains no path of the machine
-    /// that submitted the run.
-    fn lister(&self, list: &ListTests, mut argv: Vec<Bytes>) -> Vec<Bytes> {
-        let bytes = |word: &OsStr| Bytes::copy_from_slice(word.as_bytes());
-        if list.framework == pytest::PLUGIN {
-            self.fill_in_place(&mut argv);
-        }
-        let sockets = self.config.data.tmp();
-        let own = [OsStr::new(LIST_WORD), OsStr::new(&list.framework), OsStr::new(&list.run_id), sockets.as_os_str()];
-        let muster = self.config.runner_command.iter().map(OsString::as_os_str);
-        muster.chain(own).map(bytes).chain(argv).collect()
-    }
-
     /// Tells the keeper about a run.
     fn tell_of(&mut self, mut context: RunContext) {
         self.fill_in_plugin(&mut context);
@@ -368,6 +324,9 @@ impl<'a> Session<'a> {
     /// Handles an event from the keeper.
     pub(crate) fn heard(&mut self, event: keeper_event::Kind) {
         match event {
+            keeper_event::Kind::Started(started) if started.doubtful => {
+                self.feed(Input::Doubtful { token: started.token })
+            }
             keeper_event::Kind::Started(started) => self.feed(Input::Started { token: started.token }),
             keeper_event::Kind::Exited(exited) if exited.cause() == StopCause::NotStarted => {
                 self.feed(Input::NotStarted { token: exited.token });

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use muster_proto::limits::PROGRESS_RUNNING_MAX;
+use muster_proto::limits::{PROGRESS_DOUBTFUL_MAX, PROGRESS_RUNNING_MAX};
 use muster_proto::v1::{Ledger, Progress, Running};
 
 use super::{duration, sanitise};
@@ -22,6 +22,10 @@ pub(crate) struct View {
     pub(crate) ledger: Ledger,
     /// Running tasks, the longest first.
     pub(crate) running: Vec<Running>,
+    /// Failures that are not final before their check.
+    pub(crate) doubtful: u32,
+    /// Names of the oldest of them.
+    pub(crate) doubtful_names: Vec<String>,
     /// Age of the data in `running`.
     pub(crate) age: Duration,
     /// Time since this process began to watch.
@@ -37,7 +41,8 @@ impl View {
         let history =
             (progress.remaining_us > 0).then(|| Duration::from_micros(progress.remaining_us).saturating_sub(age));
         let remaining = history.or_else(|| by_rate(&ledger, elapsed, done_before));
-        Self { ledger, running: progress.running.clone(), age, elapsed, remaining }
+        let Progress { running, doubtful, doubtful_names, .. } = progress.clone();
+        Self { ledger, running, doubtful, doubtful_names, age, elapsed, remaining }
     }
 }
 
@@ -59,6 +64,10 @@ pub(crate) fn counts(view: &View, style: Style) -> String {
         (ledger.infra, "infra"),
     ];
     parts.extend(bad.iter().filter(|(n, _)| *n > 0).map(|(n, word)| style.red(&format!("{n} {word}"))));
+    if view.doubtful > 0 {
+        let plural = if view.doubtful == 1 { "" } else { "s" };
+        parts.push(style.yellow(&format!("{} failure{plural} to check", view.doubtful)));
+    }
     let odd = [(ledger.flaky, "flaky"), (ledger.skipped, "skipped"), (ledger.cancelled, "cancelled")];
     parts.extend(odd.iter().filter(|(n, _)| *n > 0).map(|(n, word)| style.yellow(&format!("{n} {word}"))));
     parts.push(duration::show_coarse(view.elapsed));
@@ -76,7 +85,10 @@ pub(crate) fn region(view: &View, columns: usize, style: Style) -> Vec<String> {
     }
     first.push_str(&counts(view, style));
     let running = view.running.iter().take(PROGRESS_RUNNING_MAX).map(|running| running_line(running, view.age, style));
-    let lines = std::iter::once(first).chain(running);
+    let doubtful = view.doubtful_names.iter().take(PROGRESS_DOUBTFUL_MAX);
+    let doubtful =
+        doubtful.map(|name| format!("{}  {}", style.yellow(&format!("{:>20}", "to check")), sanitise::line(name)));
+    let lines = std::iter::once(first).chain(running).chain(doubtful);
     lines.map(|line| console::truncate_str(&line, columns, "…").into_owned()).collect()
 }
 
@@ -165,6 +177,8 @@ mod tests {
                 ),
                 running("evil\x1b[2J", 100_000, 0),
             ],
+            doubtful: 0,
+            doubtful_names: Vec::new(),
             age: Duration::from_millis(500),
             elapsed: Duration::from_secs(12),
             remaining: Some(Duration::from_secs(125)),
@@ -174,6 +188,14 @@ mod tests {
     #[test]
     fn region_shows_counts_and_longest() {
         insta::assert_snapshot!(region(&view(), 80, PLAIN).join("\n"));
+    }
+
+    #[test]
+    fn failure_to_check_is_counted_and_named() {
+        let view = View { running: Vec::new(), doubtful: 2, doubtful_names: vec!["a\x1b".into()], ..view() };
+        let lines = region(&view, 99, PLAIN);
+        assert!(lines[0].contains("1 failed · 2 failures to check · 1 flaky"), "{lines:?}");
+        assert_eq!(lines[1..], ["            to check  a\\x1b"]);
     }
 
     #[test]

@@ -58,10 +58,11 @@ impl MainLoop {
                 tracing::info!(session, "a worker's stream is closed");
                 self.shared.present.went(session);
             }
-            Notice::Started { session, worker, attempts } => {
+            Notice::Started { session, worker, attempts, doubtful } => {
                 let since = self.shared.config.clock.monotonic();
                 for (token, task) in attempts {
-                    let attempt = RunningAttempt { index: task.index, session, worker: Arc::clone(&worker), since };
+                    let (worker, doubtful) = (Arc::clone(&worker), doubtful.contains(&token));
+                    let attempt = RunningAttempt { index: task.index, session, worker, since, doubtful };
                     self.shared.running.started(task.run, token, attempt);
                 }
             }

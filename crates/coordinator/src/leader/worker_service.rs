@@ -207,7 +207,7 @@ impl Reader {
                     return Some(WorkerEvent::Input(WorkerInput::Heartbeat(heartbeat.seq)));
                 }
                 Some(Kind::Reports(reports)) => return Some(WorkerEvent::Input(WorkerInput::Reports(reports))),
-                Some(Kind::Started(started)) => return Some(WorkerEvent::Input(WorkerInput::Started(started.tokens))),
+                Some(Kind::Started(started)) => return Some(WorkerEvent::Input(WorkerInput::Started(started))),
                 Some(Kind::Credits(credits)) => return Some(WorkerEvent::Input(WorkerInput::Credits(credits.leases))),
                 Some(Kind::OutputPart(part)) => return Some(WorkerEvent::OutputPart(part)),
                 Some(Kind::Restart(answer)) => return Some(WorkerEvent::Restart(answer)),

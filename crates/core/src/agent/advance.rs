@@ -118,18 +118,20 @@ impl Agent {
 
     /// Tells the coordinator which attempts have been running for a while. Shorter attempts are not worth a message.
     fn announce(&mut self, now_ms: u64) {
-        let mut tokens = Vec::new();
+        let mut started = Started::default();
         for token in self.book.running().map(|(token, _)| token).collect::<Vec<_>>() {
-            if let Some(HeldLease { stage: Stage::Running { since_ms, announced }, .. }) = self.book.find(token)
+            if let Some(HeldLease { stage: Stage::Running { since_ms, announced }, doubtful, .. }) =
+                self.book.find(token)
                 && !*announced
                 && now_ms >= *since_ms + STARTED_DELAY_MS
             {
                 *announced = true;
-                tokens.push(token);
+                started.tokens.push(token);
+                started.doubtful.extend(doubtful.then_some(token));
             }
         }
-        if !tokens.is_empty() {
-            self.send(Kind::Started(Started { tokens }));
+        if !started.tokens.is_empty() {
+            self.send(Kind::Started(started));
         }
     }
 

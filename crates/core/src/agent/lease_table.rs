@@ -34,6 +34,8 @@ pub(super) struct HeldLease {
     pub(super) stage: Stage,
     /// Outcome of the attempt if this worker stops it.
     pub(super) stopped_as: Option<Outcome>,
+    /// The attempt has failed, and gets a check.
+    pub(super) doubtful: bool,
 }
 
 /// Progress of a granted lease.
@@ -100,6 +102,7 @@ impl LeaseTable {
             slots,
             stage: Stage::Waiting,
             stopped_as: None,
+            doubtful: false,
         };
         self.held_tokens.remove(&lease.token);
         self.given.insert(lease.token, given);
@@ -145,6 +148,13 @@ impl LeaseTable {
         if let Some(given) = self.given.get_mut(&token).filter(|given| given.stage == Stage::Waiting) {
             given.stage = Stage::Running { since_ms: now_ms, announced: false };
             self.running.insert(token);
+        }
+    }
+
+    /// Notes that a running attempt is doubtful, so that it is announced again.
+    pub(super) fn doubt(&mut self, token: u64) {
+        if let Some(HeldLease { stage: Stage::Running { announced, .. }, doubtful, .. }) = self.given.get_mut(&token) {
+            (*announced, *doubtful) = (false, true);
         }
     }
 

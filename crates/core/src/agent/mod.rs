@@ -47,6 +47,11 @@ pub enum Input {
         /// Token of its lease.
         token: u64,
     },
+    /// The attempt has failed, and the keeper will check that before it ends.
+    Doubtful {
+        /// Token of its lease.
+        token: u64,
+    },
     /// All processes of the attempt have exited; its report follows.
     Exited {
         /// Token of its lease.
@@ -210,6 +215,7 @@ impl Agent {
             Input::Message(message) => self.message(now_ms, message),
             Input::KeeperReady => self.keeper_ready(),
             Input::Started { token } => self.started(now_ms, token),
+            Input::Doubtful { token } => self.book.doubt(token),
             Input::Exited { token, wall_us } => self.exited(token, wall_us),
             Input::NotStarted { token } => self.not_started(now_ms, token),
             Input::Report(report) => self.report(now_ms, report),

@@ -1,5 +1,6 @@
 //! Output of the [`Leader`](super::Leader): the actions that its host carries out, in order.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_proto::v1::{ProcessIdentity, TaskRef, coordinator_message};
@@ -55,8 +56,8 @@ pub enum Notice {
     Connected { session: u64, stream: u64 },
     /// A session has no stream any more.
     Disconnected { session: u64 },
-    /// Attempts have started; each is a token and a task.
-    Started { session: u64, worker: Arc<str>, attempts: Vec<(u64, TaskRef)> },
+    /// Attempts have started; each is a token and a task. The `doubtful` tokens have failed, and get a check.
+    Started { session: u64, worker: Arc<str>, attempts: Vec<(u64, TaskRef)>, doubtful: BTreeSet<u64> },
     /// Attempts have ended; each is a run and a token.
     Reported(Vec<(u64, u64)>),
     /// Reports were over the size limit, and were shortened.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::coordinator_message::Kind as Message;
-use muster_proto::v1::{FinishAttempts, HeartbeatEcho, Reports};
+use muster_proto::v1::{FinishAttempts, HeartbeatEcho, Reports, Started};
 
 use super::limits::{EARLY_MESSAGES_MAX, REPORTS_IN_FLIGHT_MAX};
 use super::pending::Origin;
@@ -22,7 +22,7 @@ pub enum WorkerInput {
     /// Reports of ended attempts. The worker expects an answer once they are durable.
     Reports(Reports),
     /// Leases whose attempts have started.
-    Started(Vec<u64>),
+    Started(Started),
     /// Number of further leases that the worker wants.
     Credits(u32),
 }
@@ -46,7 +46,7 @@ impl<C: Caller> Leader<C> {
                 }
                 self.record(FinishAttempts { session, reports }, Origin::Reports { stream, seq });
             }
-            (Some(session), WorkerInput::Started(tokens)) => self.started(now.state, session, &tokens),
+            (Some(session), WorkerInput::Started(started)) => self.started(now.state, session, &started),
             (Some(session), WorkerInput::Credits(credits)) => {
                 self.sessions.entry(session).and_modify(|info| info.credits = credits);
                 self.plan_due = true;
@@ -68,12 +68,13 @@ impl<C: Caller> Leader<C> {
         }
     }
 
-    fn started(&mut self, state: &State, session: u64, tokens: &[u64]) {
+    fn started(&mut self, state: &State, session: u64, started: &Started) {
         let Some(known) = state.session(session) else { return };
-        let tokens: BTreeSet<_> = tokens.iter().collect();
+        let tokens: BTreeSet<_> = started.tokens.iter().collect();
         let attempts: Vec<_> = known.leases().filter(|(token, _)| tokens.contains(token)).collect();
         attempts.iter().for_each(|(token, _)| self.recalls.started(session, *token));
         self.plan_due |= !attempts.is_empty();
-        self.notify(Notice::Started { session, worker: Arc::clone(&known.name), attempts });
+        let doubtful = started.doubtful.iter().copied().collect();
+        self.notify(Notice::Started { session, worker: Arc::clone(&known.name), attempts, doubtful });
     }
 }

@@ -52,7 +52,7 @@ impl World {
             Message::Heartbeat(beat) => WorkerInput::Heartbeat(beat.seq),
             Message::Reports(reports) => WorkerInput::Reports(reports),
             Message::Credits(credits) => WorkerInput::Credits(credits.leases),
-            Message::Started(started) => WorkerInput::Started(started.tokens),
+            Message::Started(started) => WorkerInput::Started(started),
             other => unreachable!("an agent does not send {other:?}"),
         };
         self.tell_leader(|leader, now| leader.worker_input(now, conn, input));

@@ -83,7 +83,7 @@ impl Keeper {
                 return self.belongs_elsewhere(slot, now, &result);
             }
             Some(RunnerMessage::Result(result)) => {
-                self.test_ended(slot, now, &result);
+                self.test_ended(slot, now, &result)?;
                 if result.doubtful && self.slots[slot].runner.as_ref().is_some_and(|runner| self.is_whole(runner.run)) {
                     // The check needs a new process, and the suite can only have one.
                     self.session_ended(slot, now)?;
@@ -214,13 +214,14 @@ impl Keeper {
             runner.opening = Opening { group: start.group, token, us: self.runners.suites.opening_us(&start) };
         }
         runner.catch_up.note_start(&start);
-        let started = KeeperStarted { token, pid: process.pid.unsigned_abs(), slot: slot_number as u32 };
+        let started =
+            KeeperStarted { token, pid: process.pid.unsigned_abs(), slot: slot_number as u32, doubtful: false };
         runner.current.push(Current { start, started_us, started_wall_ms, until_ms, revoked, told: None });
         limit(runner, process, now);
         self.link.push(keeper_event::Kind::Started(started))
     }
 
-    fn test_ended(&mut self, slot_number: usize, now: Now, result: &TestResult) {
+    fn test_ended(&mut self, slot_number: usize, now: Now, result: &TestResult) -> io::Result<()> {
         let slot = &mut self.slots[slot_number];
         let current = slot.runner.as_mut().and_then(|runner| {
             runner.holds_since_ms = None;
@@ -232,13 +233,14 @@ impl Keeper {
                 (current.until_ms, current.told) = (None, Some(Box::new(result.clone())));
                 runner.current.push(current);
                 slot.attempt.iter_mut().for_each(|process| limit(runner, process, now));
-                return;
+                return Ok(());
             }
             (current, _) => current,
         };
         let Some(current) = current else {
             let what = format!("the result of test {}, which is not in flight", result.token);
-            return self.runner_is_confused(slot_number, now, &what);
+            self.runner_is_confused(slot_number, now, &what);
+            return Ok(());
         };
         if let (Some(runner), Some(process)) = (&slot.runner, &mut slot.attempt) {
             limit(runner, process, now);
@@ -258,13 +260,16 @@ impl Keeper {
         if result.doubtful && !current.revoked && self.runners.doubtful.insert(test, check).is_none_or(is_wider) {
             self.runners.stop_early.extend(result.may_stop.then_some(test.0));
             self.drop_printed(slot_number, result);
-            return self.wait_for_check(current.start, check);
+            self.wait_for_check(current.start, check);
+            let doubtful = KeeperStarted { token: result.token, doubtful: true, ..KeeperStarted::default() };
+            return self.link.push(keeper_event::Kind::Started(doubtful));
         }
         let was_checked = self.runners.doubtful.remove(&test).is_some() || has_caught_up;
         if was_checked && !current.start.confirms && result.outcome != Outcome::Skipped {
             self.runners.checked.note(&current.start, result.outcome != Outcome::Passed);
         }
         self.settle(slot_number, current, result, was_checked);
+        Ok(())
     }
 
     /// Records the result of a test, unless it must run again among other tests or alone.
