@@ -69,6 +69,9 @@ impl Keeper {
     }
 
     fn stop(&mut self, now: Now, stop: &Stop) -> io::Result<()> {
+        if self.stop_in_sorted_batch(stop) {
+            return Ok(());
+        }
         let waiting = self.runners.suites.take(stop.token).or_else(|| {
             let at = self.queue.iter().position(|start| start.token == stop.token)?;
             self.queue.remove(at)

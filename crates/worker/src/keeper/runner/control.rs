@@ -6,6 +6,7 @@ use muster_proto::v1::{Stop, StopCause, keeper_event};
 
 use super::super::attempt::not_started;
 use super::super::state::{Keeper, Now};
+use super::process::Runner;
 use crate::limits::{RUNNER_HOLD_MS_MAX, SESSION_OVER_MS};
 
 impl Keeper {
@@ -40,6 +41,18 @@ impl Keeper {
             self.recall(slot, now)?;
         }
         Ok(())
+    }
+
+    /// Stops a test of a batch whose tokens are in order, without walking through it. Returns true if there was one.
+    /// Otherwise cancelling a large program would take quadratic time.
+    pub(in crate::keeper) fn stop_in_sorted_batch(&mut self, stop: &Stop) -> bool {
+        let has_it = |runner: &&mut Runner| runner.fed.binary_search_by_key(&stop.token, |start| start.token).is_ok();
+        let Some(runner) = self.slots.iter_mut().filter_map(|slot| slot.runner.as_mut()).find(has_it) else {
+            return false;
+        };
+        let tokens = if stop.unstarted_only { &mut runner.wanted_back } else { &mut self.runners.revoked };
+        tokens.insert(stop.token);
+        true
     }
 
     /// Stops a test that was handed to a runner. Returns true if there was one.
