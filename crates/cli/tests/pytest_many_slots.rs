@@ -118,3 +118,19 @@ fn slow_tests_spread_despite_session_fixtures() {
     let Some(suite) = Suite::new(&[("test_a.py", MEETING_AT_THE_END)]) else { return };
     suite.muster(&["--slots=3", "--timeout=20s"]).exits(0).says("93 passed");
 }
+
+#[test]
+fn timing_failure_beside_another_test_is_checked_alone() {
+    let head = "import os, time\ndef until(name):\n    while not os.path.exists(name): time.sleep(0.01)\n";
+    let busy = "def test_busy(): os.mkdir('s/busy'); until('s/tried'); os.rmdir('s/busy'); os.mkdir('s/done')\n";
+    let quick = "\
+def test_quick():
+    is_alone = os.path.exists('s/done') or until('s/busy')
+    os.makedirs('s/tried', exist_ok=True)
+    assert is_alone
+";
+    let files = [("test_a.py", &*[head, busy].concat()), ("test_b.py", &[head, quick].concat()), ("s/keep", "")];
+    let Some(suite) = Suite::new(&files) else { return };
+    let done = suite.muster(&["--slots=2", "--independent"]).exits(0).says("2 passed");
+    done.says("but passed alone: test_b.py::test_quick").does_not_say("another order");
+}

@@ -56,6 +56,7 @@ run: tests may have changed either.
     runner.py       executes tests
     whole.py        executes all tests in the process that has loaded them
     checks.py       which failures are checked
+    timing.py       ... such as those that may come from a busy machine
     repairs.py      ... and which count although the check has passed
     inputs.py       ... because a later test has changed a file
     tree.py         ... and the files that are searched for that

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 Entry = dict[str, Any]
 Result = dict[str, Any]
 UNFINISHED = {"outcome": "failed", "message": "it failed once, and its check was not finished", "doubtful": True, "shares_check": True}
+# On the scoreboard: the failure is checked only because the machine was busy.
+ONLY_TIMED = 2
 
 
 class Checks:
@@ -40,6 +42,8 @@ class Checks:
         self.repairs = Repairs(config, context.directory)
         # The last test has passed its check, but its first failure counts.
         self.is_repaired = False
+        # The failure of the last test may come from a busy machine; and there is no other reason for its check.
+        self.is_timed = self.is_only_timed = False
 
     def begin(self, entry: Entry) -> None:
         """Call before the first test. The directory of its output belongs to the run."""
@@ -70,6 +74,7 @@ class Checks:
         self.sequence.add(entry["item"])
         self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.traces.begin(start_s)
+        self.is_only_timed = self.sequence.board.doubted[self.sequence.last] == ONLY_TIMED
         if self.sequence.board.doubted[self.sequence.last]:
             self.repairs.watch(self.sequence.last, self.sequence.board.groups)
 
@@ -94,7 +99,7 @@ class Checks:
             except OSError as error:
                 sys.stderr.write(f"muster: cannot save this failure, so it is not checked in pytest's order: {error}\n")
                 del result["doubtful"]
-            doubted[position] = "doubtful" in result
+            doubted[position] = ("doubtful" in result) * (ONLY_TIMED if self.is_only_timed else 1)
 
     def note_end(self, entry: Entry, result: Result, seconds: float, start_s: float) -> None:
         self.sequence.took(entry["item"], seconds)
@@ -125,6 +130,9 @@ class Checks:
             folders = {str(self.config.invocation_params.dir), str(item.path.parent)}
             if may_watch and self.overwrites.are_beside(folders, name, seconds):
                 result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
+            if self.is_timed and not is_known and not result.get("collided"):
+                self.is_only_timed = not ("doubtful" in result or entry.get("in_order"))
+                result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
             if "doubtful" in result and self.repairs.inputs.at_risk(self.sequence.last):
                 # Later tests must not change its files during the check.
                 result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
@@ -144,7 +152,9 @@ class Checks:
         return limits.BEFORE_S + (limits.SAMPLE_SLOT_S * self.context.slots if entry.get("wide") else 0)
 
     def note_pass(self, entry: Entry, item: pytest.Item) -> None:
-        if entry.get("in_order") and not entry.get("confirms"):
+        if entry.get("in_order") and self.is_only_timed:
+            self.journal.keep_timed(item.nodeid)
+        elif entry.get("in_order") and not entry.get("confirms"):
             self.journal.keep_reordered(item.nodeid, self.sequence.can_repeat_all(entry["item"]))
 
     def missing_before(self, entry: Entry) -> list[tuple[str, pytest.Item]]:

@@ -167,6 +167,9 @@ class Journal:
     def keep_reordered(self, nodeid: str, behind_all: bool) -> None:
         self.append({"reordered": (nodeid, behind_all)})
 
+    def keep_timed(self, nodeid: str) -> None:
+        self.append({"timed": nodeid})
+
     def keep_confirmed(self, failure: str) -> None:
         self.append({"confirmed": failure})
 

@@ -45,6 +45,8 @@ INPUT_BYTES_MAX = 16 << 20
 # After a failure beside changed files: how long a runner watches whether others overwrite them, and how often.
 OVERWRITE_WAIT_MS = 500
 OVERWRITE_WAITS_MAX = 3
+# A failure that may come from a busy machine is checked alone, if its test took this long at most.
+TIMED_S = 20
 # Files of one runner whose failures are checked in a process each. Further files share one.
 DOUBTED_FILES_MAX = 10
 # Files that are named because their tests passed only then.

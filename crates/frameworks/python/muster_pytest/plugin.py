@@ -10,7 +10,7 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import bottlenecks, guards, junit, scheduler
+from muster_pytest import bottlenecks, guards, junit, scheduler, timing
 from muster_pytest.ahead import Helpers
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.replay import journals
@@ -344,6 +344,7 @@ class Plugin:
     def pytest_exception_interact(self, call, report):
         if self.runner is not None:
             elsewhere.note(call, report)
+            timing.note(call, report)
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_fixture_setup(self, fixturedef):

@@ -52,6 +52,14 @@ def remember(config: pytest.Config, passed: list[tuple[str, bool]]) -> None:
     store(config, FILES, known.union(files))
 
 
+def tell_timed(passed: list[str]) -> None:
+    """They are not remembered: keeping their files together would not help."""
+    for nodeid in passed[: limits.REORDERED_TOLD_MAX]:
+        sys.stderr.write(f"muster: failed while other tests were running, but passed alone: {first_line(nodeid)}\n")
+    if len(passed) > limits.REORDERED_TOLD_MAX:
+        sys.stderr.write(f"muster: the same happened to {len(passed) - limits.REORDERED_TOLD_MAX} more tests\n")
+
+
 def tell_unchecked(failed: set[str]) -> None:
     if failed:
         tests = "1 failure" if len(failed) == 1 else f"{len(failed)} failures"

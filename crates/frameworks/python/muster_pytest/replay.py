@@ -98,6 +98,7 @@ class Replay:
         processes.tell([name for record in self.found for name in record.get("left", ())])
         reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record])
         reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
+        reordered.tell_timed([record["timed"] for record in self.found if "timed" in record])
         reordered.tell_unchecked({record["unchecked"] for record in self.found if "unchecked" in record})
         unrestored.tell([record["unrestored"] for record in self.found if "unrestored" in record])
         ended: dict[int, tuple[child.Node, str | None]] = {}

@@ -11,7 +11,7 @@ from collections import deque
 import pytest
 from _pytest.runner import CallInfo
 
-from muster_pytest import capture, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, wire
+from muster_pytest import capture, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing, wire
 from muster_pytest.added import Added
 from muster_pytest.attempts import Allure
 from muster_pytest.checks import Checks
@@ -316,6 +316,7 @@ class Runner:
         self.reports = self.checks.reports_that_count(item, self.reports)
         result = outcome.result_of(item, self.reports, self.places)
         collided = elsewhere.may_have_collided(self.reports) and self.context.slots > 1
+        self.checks.is_timed = timing.is_noted(self.reports) and self.context.slots > 1
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
             self.leave()
             return {**result, "outcome": "elsewhere"}, ""
