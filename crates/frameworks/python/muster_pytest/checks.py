@@ -130,7 +130,7 @@ class Checks:
             folders = {str(self.config.invocation_params.dir), str(item.path.parent)}
             if may_watch and self.overwrites.are_beside(folders, name, seconds):
                 result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
-            if self.is_timed and not is_known and not result.get("collided"):
+            if self.is_timed and not (is_known or result.get("collided")) and self.sequence.board.doubts() < limits.TIMED_DOUBTS_MAX:
                 self.is_only_timed = not ("doubtful" in result or entry.get("in_order"))
                 result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
             if "doubtful" in result and self.repairs.inputs.at_risk(self.sequence.last):

@@ -47,6 +47,8 @@ OVERWRITE_WAIT_MS = 500
 OVERWRITE_WAITS_MAX = 3
 # A failure that may come from a busy machine is checked alone, if its test took this long at most.
 TIMED_S = 20
+# Not while so many failures wait for checks: with a broken server, all its timeouts would be repeated one by one.
+TIMED_DOUBTS_MAX = 10
 # Files of one runner whose failures are checked in a process each. Further files share one.
 DOUBTED_FILES_MAX = 10
 # Files that are named because their tests passed only then.

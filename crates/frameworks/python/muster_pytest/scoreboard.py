@@ -73,3 +73,7 @@ class Scoreboard:
         if position > limits.EARLIER_TESTS_MAX:
             return False
         return self.estimate(range(position) if estimate else filter(self.has_ended, range(position))) <= limits.EARLIER_S
+
+    def doubts(self) -> int:
+        """The number of failures that wait for a check."""
+        return self.count - bytes(self.doubted).count(0)

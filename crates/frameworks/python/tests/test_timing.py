@@ -44,3 +44,11 @@ def test_failure_about_time_is_checked_alone(suite, keeper, body, is_checked):
 
 def test_one_slot_has_the_machine_to_itself(suite, keeper):
     assert "doubtful" not in first_result(suite, keeper, "assert measure() > 1", slots=1)
+
+
+def test_many_timeouts_are_not_all_checked(suite, keeper):
+    for number in range(12):
+        suite(**{f"test_{number:02}": "def test_0(): raise TimeoutError"})
+    names = keeper.load()
+    results = keeper.fork(0, 2).run(*names)
+    assert [result.get("doubtful", False) for result in results] == [True] * 10 + [False] * 2
