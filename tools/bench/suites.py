@@ -143,7 +143,8 @@ class Prepared:
         shutil.copytree(self.source, self.at, symlinks=True)
 
     def forget(self) -> None:
-        """Removes muster's history."""
+        """Removes muster's history, and the checked failures that it keeps in pytest's cache."""
+        shutil.rmtree(self.at / ".pytest_cache/v/muster", ignore_errors=True)
         shutil.rmtree(self.state, ignore_errors=True)
         shutil.rmtree(self.cluster, ignore_errors=True)
 
