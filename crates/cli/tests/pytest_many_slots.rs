@@ -120,7 +120,7 @@ fn slow_tests_spread_despite_session_fixtures() {
 }
 
 #[test]
-fn timing_failure_beside_another_test_is_checked_alone() {
+fn timing_failure_is_checked_alone() {
     let head = "import os, time\ndef until(name):\n    while not os.path.exists(name): time.sleep(0.01)\n";
     let busy = "def test_busy(): os.mkdir('s/busy'); until('s/tried'); os.rmdir('s/busy'); os.mkdir('s/done')\n";
     let quick = "\

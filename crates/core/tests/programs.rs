@@ -87,7 +87,7 @@ fn leases_for_programs_have_a_limit() {
 }
 
 #[test]
-fn group_of_a_suite_does_not_use_the_room_for_programs() {
+fn suite_leaves_the_room_for_programs() {
     let test =
         |at: u32| TaskSpec { item: at.to_string(), name: at.to_string(), group: WHOLE_GROUP_MIN, ..Default::default() };
     let options = RunOptions { runner: Some(RunnerSpec::default()), ..Default::default() };

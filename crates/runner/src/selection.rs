@@ -42,4 +42,12 @@ mod tests {
         };
         assert_eq!([later(3, false), later(4, false), later(3, true)], [0, 1, 2]);
     }
+
+    #[test]
+    fn first_test_always_gets_a_process() {
+        for alone in [false, true] {
+            let mut tests = BTreeMap::from([("longer than the limit".to_owned(), ())]);
+            assert!(split_off_later(&mut tests, &Program::default(), alone, 4).is_empty());
+        }
+    }
 }
