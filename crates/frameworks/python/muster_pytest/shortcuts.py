@@ -5,9 +5,12 @@ from __future__ import annotations
 from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any
 
+import _pytest._code.code
 import _pytest.fixtures
 import _pytest.python
 import pluggy
+
+from muster_pytest import statements
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,6 +26,7 @@ def install(session: pytest.Session) -> None:
     for owner, name, shorten in (
         (_pytest.python, "getfslineno", places),
         (_pytest.fixtures, "getfuncargnames", argument_names),
+        (_pytest._code.code, "getstatementrange_ast", statements.remembered),
         (session, "gethookproxy", hook_proxies),
     ):
         original = getattr(owner, name, None)
