@@ -44,6 +44,7 @@ class Sequence:
         self.interrupted: set[str] = set()
         self.ran: set[str] = set()
         self.ran_by_file: dict[str, int] = {}
+        self.highest_by_file: dict[str, int] = {}
         # Files in which a failure was doubted, and whether their checks share one process.
         self.doubted: dict[str, bool] = {}
 
@@ -62,6 +63,7 @@ class Sequence:
             self.ran.add(name)
             file = file_of(name)
             self.ran_by_file[file] = self.ran_by_file.get(file, 0) + 1
+            self.highest_by_file[file] = max(self.highest_by_file.get(file, -1), self.last)
             self.highest = max(self.highest, self.last)
         return self.board.begin(self.last)
 
@@ -152,7 +154,8 @@ class Sequence:
             self.doubted[file] = True
         if file not in self.doubted:
             repeats_all = not is_known and self.can_repeat_all(name, estimate=True)
-            if position == self.highest and self.has_file_until(position) and not repeats_all:
+            highest = self.highest_by_file[file] if is_known else self.highest
+            if position == highest and self.has_file_until(position) and not repeats_all:
                 return {"doubtful": True, "shares_check": True} if is_sampled else {}
             self.doubted[file] = repeats_all or is_sampled or len(self.doubted) >= limits.DOUBTED_FILES_MAX
         return {"doubtful": True, "shares_check": self.doubted[file] or is_sampled, "collided": collided}

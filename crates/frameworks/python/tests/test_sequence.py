@@ -243,6 +243,14 @@ def test_a_confirmed_failure_is_final(suite, keeper):
     assert ["doubtful" in result for result in keeper.fork(0, 2).run(*names[2:])] == [True, False]
 
 
+def test_a_confirmed_failure_is_final_behind_later_files(suite, keeper):
+    folder = suite(test_a="def test_0(): assert False\ndef test_1(): pass", test_b="def test_0(): pass")
+    cache(folder, "confirmed_failures", ["('test_a.py::test_0', 1, 'assert False')"])
+    broken, of_its_file, of_another = keeper.load(env=LOCAL)
+    doubts = ["doubtful" in keeper.fork(0, 2).run(later, broken)[1] for later in (of_another, of_its_file)]
+    assert doubts == [False, True]
+
+
 def test_a_dependent_file_joins_the_earlier_ones(suite, keeper):
     cache(shop(suite), "dependent_files", ["test_b.py"])
     keeper.load(env=LOCAL)
