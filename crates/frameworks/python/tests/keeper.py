@@ -269,6 +269,8 @@ class Keeper:
             MUSTER_RUN_ID="run-1",
             MUSTER_RUNNER_DIR=str(self.home / "run"),
             COLUMNS="80",
+            # pytest keeps the directories of killed sessions for days, and each later session looks at them all.
+            PYTEST_DEBUG_TEMPROOT=str(self.home),
             # Tests name the plugins that they are about.
             PYTEST_DISABLE_PLUGIN_AUTOLOAD="1",
         )
