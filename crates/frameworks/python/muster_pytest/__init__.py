@@ -93,5 +93,6 @@ run: tests may have changed either.
     terminal.py     pytest's terminal reporter, kept quiet
     old_folders.py  pytest's cleanup of earlier runs
     measure.py      pytest-cov
+    sources.py      ... and the sources for its reports, parsed ahead
     fixtures.py     in place of pytest-xdist, where it is not installed
 """

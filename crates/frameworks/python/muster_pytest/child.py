@@ -106,7 +106,7 @@ def identity(config, context):
 
 def worker_input(config, context, on_trial=False):
     """The identity, and what plugins add to it. In the template, for a worker to be."""
-    context.children = opened.children()
+    context.children = [pid for pid in opened.children() if pid != context.helper]
     node = Node(config, identity(config, context))
     seed = getattr(config.option, "randomly_seed", None)
     if isinstance(seed, int):

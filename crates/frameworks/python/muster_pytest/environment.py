@@ -89,6 +89,8 @@ class Context:
         self.basetemp = None
         # Of a forked runner: processes that the template has started.
         self.children = ()
+        # Of the template: its child that is muster's own; 0 without one.
+        self.helper = 0
 
 
 def take():

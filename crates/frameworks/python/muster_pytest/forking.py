@@ -133,11 +133,11 @@ def try_fork():
     os.waitpid(pid, 0)
 
 
-def fork():
+def fork(function=None):
     with warnings.catch_warnings():
         # Whether threads run has been looked at.
         warnings.simplefilter("ignore")
-        return os.fork()
+        return (function or os.fork)()
 
 
 def flush_files(opened) -> None:

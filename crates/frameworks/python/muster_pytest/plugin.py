@@ -389,6 +389,8 @@ class Plugin:
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_sessionfinish(self, session):
+        if self.template is not None:
+            self.template.sources.stop()
         yield
         if self.runner is not None and not self.whole:
             session.config.workeroutput["exitstatus"] = int(session.exitstatus)

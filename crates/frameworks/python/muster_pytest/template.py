@@ -5,7 +5,7 @@ import copy
 import os
 import time
 
-from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, pools, terminal, wire
+from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, pools, sources, terminal, wire
 from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner, broken
 from muster_pytest.whole import FinishedSession, WholeSession
@@ -30,6 +30,7 @@ class Template:
         self.finished = None
         # A test has called `pytest.exit()` with the code 0.
         self.exited_well = False
+        self.sources = sources.Helper(context.directory)
 
     def serve(self, why, whole, opened):
         """Until `finish`; None then. In a forked process, and in one that is to run the `whole` suite: its runner."""
@@ -41,6 +42,8 @@ class Template:
         else:
             forking.flush_files(opened)
             self.connection.send({"type": "ready", "fork": True, "why": "", **limit})
+            self.sources.start(self.session.config)
+            self.context.helper = self.sources.pid
         emptying = iter(()) if whole else old_folders.emptying(self.session.config)
         monitor = pools.Monitor(self.context.directory)
         while True:
@@ -117,6 +120,7 @@ class Template:
     def finish(self, found, died):
         """Gives pytest and its plugins what the runners left; what they print is not muster's to print."""
         config = self.session.config
+        self.sources.install()
         terminal.leave_summaries_of_others(config)
         if self.held is not None:
             self.held.deaf = True

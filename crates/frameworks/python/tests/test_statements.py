@@ -1,6 +1,7 @@
 """Tests that tracebacks show pytest's own statements, although each file is parsed once."""
 
 import importlib
+import sys
 import textwrap
 
 import pytest
@@ -37,6 +38,8 @@ elif c:
 """
 MATCH = "match a:\n    case [1,\n          2]:\n        b\n    case _:\n        c\n"
 
+NEW_SYNTAX = pytest.mark.skipif(sys.version_info < (3, 10), reason="needs match")
+
 
 @pytest.fixture
 def statements(monkeypatch):
@@ -44,7 +47,7 @@ def statements(monkeypatch):
     return importlib.import_module("muster_pytest.statements")
 
 
-@pytest.mark.parametrize("text", [BLOCKS.strip(), MATCH, textwrap], ids=["blocks", "match", "textwrap"])
+@pytest.mark.parametrize("text", [BLOCKS.strip(), pytest.param(MATCH, marks=NEW_SYNTAX), textwrap], ids=["blocks", "match", "textwrap"])
 def test_each_line_has_the_statement_of_pytest(statements, text):
     source, remembered = Source(text), statements.remembered(getstatementrange_ast)
     for line in [*range(len(source))] * 2:
@@ -71,11 +74,11 @@ def test_failures_share_a_parse_until_the_file_changes(ran):
         def pytest_runtest_setup(): ast.parse = counting
         """,
         test_a="""
-        import linecache, shop
+        import linecache, pathlib, shop
         def test_a(): shop.buy()
         def test_b(): shop.buy()
         def test_changed():
-            open(shop.__file__, 'w').write("# shop\\ndef buy():\\n    raise KeyError('new')\\n    other = 1\\n")
+            pathlib.Path(shop.__file__).write_text("# shop\\ndef buy():\\n    raise KeyError('new')\\n    other = 1\\n")
             linecache.clearcache()
             shop.buy()
         """,
