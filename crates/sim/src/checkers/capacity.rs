@@ -1,6 +1,6 @@
 //! Checks rule 15, `capacity`. Leases and resources never exceed what the worker declared, and its labels match. A
 //! worker that is draining, quarantined or has an open circuit gets no new lease. Each lock is held once, and a task
-//! that needs a worker for itself has it alone.
+//! that needs a worker for itself has it alone. A worker with one slot may queue such tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +16,7 @@ struct Session {
     declared: BTreeMap<String, u64>,
     name: String,
     draining: bool,
+    one_at_a_time: bool,
     /// Needs of the session's leases, by token.
     holds: BTreeMap<u64, Needs>,
 }
@@ -114,6 +115,7 @@ impl Session {
         Self {
             name: worker.name.clone(),
             leases_max: worker.leases_max,
+            one_at_a_time: worker.one_at_a_time,
             labels: worker.labels.iter().map(|label| (label.key.clone(), label.value.clone())).collect(),
             declared: worker.resources.iter().map(|held| (held.name.clone(), held.amount)).collect(),
             ..Self::default()
@@ -127,7 +129,8 @@ impl Session {
         if let Some((label, value)) = needs.labels.iter().find(|(label, value)| self.labels.get(label) != Some(value)) {
             return Err(format!("got token {token}, which needs {label}={value}; it has {:?}", self.labels));
         }
-        if !self.holds.is_empty() && (needs.exclusive || self.holds.values().any(|held| held.exclusive)) {
+        let is_exclusive = needs.exclusive || self.holds.values().any(|held| held.exclusive);
+        if is_exclusive && !self.holds.is_empty() && !self.one_at_a_time {
             return Err(format!(
                 "got token {token} beside {} others, and one of them wants it for itself",
                 self.holds.len()
@@ -207,6 +210,17 @@ mod tests {
         assert!(see_both(&alone, &plain, None).is_err() && see_both(&plain, &alone, None).is_err());
         for (one, other) in [(&spec, &spec), (&alone, &plain), (&plain, &alone)] {
             assert_eq!(see_both(one, other, Some(reported(1, Outcome::Passed))), Ok(()), "it is over");
+        }
+    }
+
+    #[test]
+    fn single_slot_may_queue_exclusive_tasks() {
+        let spec = TaskSpec { exclusive: true, ..TaskSpec::default() };
+        for one_at_a_time in [false, true] {
+            let worker = RegisterWorker { leases_max: 2, one_at_a_time, ..RegisterWorker::default() };
+            let opened = Fact::SessionOpened { session: 1, worker: &worker };
+            let facts = [opened, Fact::TaskAdded { task: TASK, spec: &spec }, granted(1, 1), granted(2, 1)];
+            assert_eq!(see(&mut Capacity::default(), &facts).is_ok(), one_at_a_time);
         }
     }
 

@@ -70,7 +70,7 @@ impl Worker {
             shares_user: false,
             serial_groups: false,
             program_leases_max: 0,
-            one_at_a_time: false,
+            one_at_a_time: self.knobs.slots == 1,
         }
     }
 
