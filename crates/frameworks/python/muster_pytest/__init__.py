@@ -46,7 +46,8 @@ run: tests may have changed either.
     owners.py       plugins that have started a process or made a file
     garbage.py      saves garbage collections
     shortcuts.py    saves lookups that pytest repeats for every test
-    statements.py   ... or for every failure
+    frames.py       ... or for every failure: the files of its traceback
+    statements.py   ... and their statements
     rewritten.py    keeps modules as pytest has rewritten them
     ahead.py        ... and has other processors rewrite them
     handover.py     what runners that load the suite themselves are told

@@ -10,7 +10,7 @@ import _pytest.fixtures
 import _pytest.python
 import pluggy
 
-from muster_pytest import statements
+from muster_pytest import frames, statements
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,12 +27,16 @@ def install(session: pytest.Session) -> None:
         (_pytest.python, "getfslineno", places),
         (_pytest.fixtures, "getfuncargnames", argument_names),
         (_pytest._code.code, "getstatementrange_ast", statements.remembered),
+        (_pytest.python, "filter_traceback", frames.shown),
+        (_pytest._code.code.Code, "path", frames.paths),
         (session, "gethookproxy", hook_proxies),
     ):
-        original = getattr(owner, name, None)
+        found: Any = getattr(owner, name, None)
+        original = found.fget if isinstance(found, property) else found
         # A plugin may have replaced it, and a later pytest may lack it.
         if original is not None and getattr(original, "__module__", "").startswith("_pytest."):
-            setattr(owner, name, shorten(original))
+            short: Any = shorten(original)
+            setattr(owner, name, short if original is found else property(short))
 
 
 def places(original: Any) -> Callable[..., object]:

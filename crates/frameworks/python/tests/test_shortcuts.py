@@ -1,8 +1,10 @@
 """Tests that remembered lookups give pytest's own answers."""
 
+import re
 import subprocess
 import sys
 
+ADDRESS = re.compile(r"0x[0-9a-f]+")
 HOOK = """
 def pytest_runtest_call(item):
     with open('noted', 'a') as file: print(__name__, item.location, file=file)
@@ -23,6 +25,43 @@ class TestA:
     @pytest.mark.parametrize('n', 'ab')
     def test_method(self, n): pass
 """
+FAILURES = """
+import json, os, pytest
+@pytest.fixture
+def broken(): json.loads('{')
+def test_setup(broken): pass
+def test_setup_again(broken): pass
+def test_chained():
+    try: json.loads('[')
+    except ValueError as error: raise KeyError from error
+def test_generated(): exec('1 / 0')
+def test_relative(monkeypatch):
+    monkeypatch.chdir(os.path.dirname(pytest.__file__) + '/../_pytest')
+    exec(compile('1 / 0', 'main.py', 'exec'))
+def test_present():
+    open('made.py', 'w').write('def f(): 1 / 0')
+    exec(compile('def f(): 1 / 0', os.path.abspath('made.py'), 'exec'), globals())
+    f()
+def test_removed():
+    os.remove('made.py')
+    f()
+"""
+NOTE_FAILURES = """
+import os
+def pytest_runtest_logreport(report, path=os.path.abspath('noted')):
+    if report.failed:
+        with open(path, 'a') as file: print(report.longrepr, file=file)
+"""
+
+
+def test_tracebacks_are_those_of_pytest(suite, keeper):
+    folder = suite(test_a=FAILURES, conftest=NOTE_FAILURES)
+    assert subprocess.run([sys.executable, "-m", "pytest"], cwd=folder, check=False).returncode == 1
+    wanted = (folder / "noted").rename(folder / "wanted").read_text()
+    keeper.run_all()
+    keeper.finish()
+    assert wanted.count("ZeroDivisionError: division") == 4
+    assert ADDRESS.sub("", (folder / "noted").read_text()) == ADDRESS.sub("", wanted)
 
 
 def test_hooks_and_places_are_those_of_pytest(suite, keeper):
