@@ -38,6 +38,7 @@ SUITES: dict[str, tuple[Files, list[str]]] = {
     "every-tenth": (modules("number % 10"), []),
     "one-file": ({"test_0.py": module(800, "number % 10")}, []),
     "no-server": (modules(argument="server") | {"conftest.py": SERVER}, ["--tb=short"]),
+    "all-broken": ({f"test_{number:02}.py": module(450, "False") for number in range(20)}, ["--tb=line"]),
 }
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import mmap
 import os
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from muster_pytest import limits
 
@@ -23,6 +23,8 @@ RUNNING = -1.0
 class Scoreboard:
     def __init__(self, count: int) -> None:
         self.count = count
+        # From this position on, the earlier tests are too many or too slow to repeat.
+        self.slow_from = limits.EARLIER_TESTS_MAX + 1
         self.divide(memoryview(bytearray(TEST_BYTES * count)))
 
     def divide(self, memory: memoryview) -> None:
@@ -70,9 +72,19 @@ class Scoreboard:
 
     def is_quick_before(self, position: int, estimate: bool) -> bool:
         """Whether the earlier tests can run again in time. `estimate` counts those that have not ended at the average."""
-        if position > limits.EARLIER_TESTS_MAX:
+        if position >= self.slow_from:
             return False
-        return self.estimate(range(position) if estimate else filter(self.has_ended, range(position))) <= limits.EARLIER_S
+        ended_s, all_s = self.seconds_before(position)
+        if ended_s > limits.EARLIER_S:
+            self.slow_from = position
+        return (all_s if estimate else ended_s) <= limits.EARLIER_S
+
+    def seconds_before(self, position: int) -> tuple[float, float]:
+        """The time of the earlier tests that have ended, and the estimate for all of them. Each failure asks, so this has no loop."""
+        noted: Any = self.seconds[:position].tolist()
+        running = noted.count(RUNNING)
+        ended, ended_s = position - running - noted.count(0.0), sum(noted) - running * RUNNING
+        return (ended_s, ended_s * position / ended) if ended else (0, 0)
 
     def doubts(self) -> int:
         """The number of failures that wait for a check."""

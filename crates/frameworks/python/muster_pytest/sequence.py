@@ -102,10 +102,13 @@ class Sequence:
         file, end, groups = file_of(name), self.positions[name], self.board.groups
         if not self.only_worker or file in self.unsampled or end > limits.EARLIER_TESTS_MAX:
             return False
+        if self.board.seconds_before(end)[1] > limits.SAMPLE_SLOT_S * self.slots:
+            self.unsampled.add(file)
+            return False
         needed = self.files[file][: bisect_left(self.files[file], end) + 1]
         needed += [position for position in range(end) if groups[position] == groups[end]] if groups[end] else []
         company = [position for position in map(self.positions.__getitem__, self.ran) if position < end]
-        if self.board.estimate(range(end)) > limits.SAMPLE_SLOT_S * self.slots or not self.sample.reserve(needed, company, start_s):
+        if not self.sample.reserve(needed, company, start_s):
             self.unsampled.add(file)
         return file not in self.unsampled
 
