@@ -109,7 +109,7 @@ LEAK_TESTS_MAX = 200
 # The same for a file that tests change. They could also damage it, so more are allowed.
 FILE_USERS_MAX = 20
 FILE_TESTS_MAX = 1000
-# Source text whose statements are remembered for tracebacks. They take about ten times as much memory.
+# Source text whose statements are remembered for tracebacks.
 TRACEBACK_SOURCE_CHARS_MAX = 4 << 20
 # Most tests that are given at once.
 AHEAD_MAX = 1_000
