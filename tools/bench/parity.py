@@ -60,7 +60,7 @@ def run(ready: suites.Prepared, muster: list[str] | None, log: Path, limit_s: fl
     """Runs the suite once, with this command of muster if it is given."""
     ready.renew()
     ready.report.unlink(missing_ok=True)
-    ended = measured.run(muster or ready.plain(), ready.at, ready.env, log, limit_s)
+    ended = measured.run(ready.suite.beside_servers(muster or ready.plain()), ready.at, ready.env, log, limit_s)
     return Run(ended, ready.results(log, by_muster=muster is not None), ready.files())
 
 
@@ -131,7 +131,7 @@ def main() -> None:
     options.add_argument("--apart", action="store_true", help="the same, but they cannot see the suite (needs root)")
     options.add_argument("--json", type=Path, metavar="FILE", help="write the rows there, too")
     options.add_argument("--limit", type=float, default=LIMIT_S, metavar="S", help="the most seconds of one run [%(default)s]")
-    every = suites.table(*TOOLS)
+    every = suites.table(*TOOLS, with_servers=True)
     args = common.parse(options, every)
     chosen = [every[name] for name in args.suites if not args.tool or every[name].tool in args.tool]
     print("| suite | version | tests | muster's answers |\n|---|---|---|---|")

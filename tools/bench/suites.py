@@ -22,6 +22,7 @@ import results
 PYTEST, XDIST = "pytest==9.2.0", "pytest-xdist==3.8.0"
 TABLE = Path(__file__).with_name("suites.toml")
 ON_CLUSTER = Path(__file__).resolve().with_name("on_cluster.sh")
+WITH_SERVERS = ON_CLUSTER.with_name("with_servers.sh")
 # Written by the tools themselves beside the tests, or only there to save time.
 CACHES = {"__pycache__", ".pytest_cache", ".muster", ".hypothesis"}
 SLOTS = 2
@@ -45,12 +46,18 @@ class Suite:
     args: list[str] = field(default_factory=list)
     # For Go: the module in Debian's package.
     module: str = ""
+    # Database servers that its tests need.
+    servers: list[str] = field(default_factory=list)
+
+    def beside_servers(self, argv: list[str]) -> list[str]:
+        return [str(WITH_SERVERS), ",".join(self.servers), *argv] if self.servers else argv
 
 
-def table(*tools: str) -> dict[str, Suite]:
+def table(*tools: str, with_servers: bool = False) -> dict[str, Suite]:
     """The suites of these tools by name."""
     rows = tomllib.loads(TABLE.read_text())
-    return {name: Suite(tool=tool, name=name, **row) for tool in tools for name, row in rows[tool].items()}
+    every = (Suite(tool=tool, name=name, **row) for tool in tools for name, row in rows[tool].items())
+    return {suite.name: suite for suite in every if with_servers or not suite.servers}
 
 
 def sh(argv: list[str], at: Path, env: dict[str, str] | None = None) -> str:
