@@ -39,7 +39,7 @@ database.execute('create table orders(id)')
 ";
     for slots in ["2", "8"] {
         let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", TESTS)]) else { return };
-        let done = suite.muster(&["--slots", slots]).exits(1).says(COUNTS).does_not_say("RETRY");
+        let done = suite.muster(&["--slots", slots, "--independent"]).exits(1).says(COUNTS).does_not_say("RETRY");
         done.says(ONE_PROCESS).says("table orders already exists");
     }
 }

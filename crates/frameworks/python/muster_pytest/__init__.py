@@ -77,6 +77,9 @@ run: tests may have changed either.
     elsewhere.py    tests whose fixture only another runner can have
     ports.py        tests that take turns with a port
     peers.py        ... and servers that several runners use
+    databases.py    databases that only one runner may use
+    drivers.py      ... and the drivers that connect to them
+    sqlite_files.py ... and which files of SQLite count
     pools.py        thread pools that several runners would overload
     openblas.py     ... such as that of numpy
     outcome.py      from pytest's reports to one result

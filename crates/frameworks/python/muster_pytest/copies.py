@@ -74,6 +74,9 @@ class Copy:
             else:
                 _unlink(self.path)
 
+    def has_run_command(self) -> bool:
+        return self.may_be_shared and _usage(resource.RUSAGE_CHILDREN).ru_minflt not in self.contacts
+
     def is_stuck(self) -> bool:
         """Whether the template has marked this setup as stuck."""
         return _access(f"{self.directory}/{STUCK}{os.path.basename(self.path)}", os.F_OK)

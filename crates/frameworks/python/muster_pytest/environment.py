@@ -137,6 +137,7 @@ class Watch:
 
     def __init__(self):
         self.readers = []
+        self.asks_for_worker = False
         # Temporary directories and files that they made, each with the same sentence.
         self.folders = []
         # Why the process must not be forked, once that is known.
@@ -256,6 +257,7 @@ class Watch:
         if reader is not None and installed(reader.f_code.co_filename):
             anew.noted.question(reader)
         elif reader is not None:
+            self.asks_for_worker = True
             self.readers.append(self.words(what, reader))
 
     def words(self, what, reader):

@@ -176,6 +176,9 @@ class Journal:
     def keep_unchecked(self, nodeid: str) -> None:
         self.append({"unchecked": nodeid})
 
+    def keep_shared_database(self, name: str) -> None:
+        self.append({"shared_database": name})
+
     def keep_summaries(self, unrestored: object, times: object) -> None:
         if self.size:
             self.append({"unrestored": unrestored, "times": times})

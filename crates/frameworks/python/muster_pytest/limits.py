@@ -63,6 +63,10 @@ TAKEN_S = 1.0
 # How long a test waits for ports that other tests use, and which share of its time limit at most.
 PORT_WAIT_S = 60
 PORT_WAIT_SHARE = 0.1
+# How long a runner waits for the one with the first tests to take a database, or for another one to write its file.
+DATABASE_WAIT_MS = 500
+# A test that was refused a database is interrupted if it goes on for so long.
+DATABASE_REFUSED_S = 2.0
 # After a session fixture has failed: how long to wait whether another runner's setup of it works.
 COPY_WAIT_MS = 300_000
 # A setup is interrupted after COPY_STUCK_TIMES times its duration in another runner, plus COPY_STUCK_S.

@@ -11,6 +11,9 @@ import weakref
 _read, _write, _fileno = os.pread, os.pwrite, socket.socket.fileno
 # The shared file has so many bytes for each port: one for each slot that has connected to it.
 COLUMNS = 64
+# Rows that are no ports: for the slots that have taken a database, and for each database by its checksum.
+ANY_DATABASE = 0
+DATABASES = range(1 << 16, 1 << 17)
 
 
 class Sockets:
@@ -43,22 +46,40 @@ class Peers:
         self.of_test: set[int] = set()
         # A later test may use a connection that is still open.
         self.clients = Sockets()
+        # Their drivers keep connections in pools, so any later test may use them.
+        self.databases: set[int] = set()
 
-    def note(self, descriptor: int, client: socket.socket, port: int) -> None:
-        self.of_test.add(port)
-        self.clients.add(client, port)
-        if port not in self.known:
-            self.known.add(port)
-            # On a full disk, the failure of a test is only checked like any other.
-            with contextlib.suppress(OSError):
-                _write(descriptor, b"+", port * COLUMNS + self.column)
+    def note(self, descriptor: int, client: socket.socket, row: int) -> None:
+        self.of_test.add(row)
+        self.clients.add(client, row)
+        self.mark(descriptor, row)
+
+    def note_database(self, descriptor: int, row: int) -> None:
+        self.databases.add(row)
+        self.mark(descriptor, row)
+
+    def mark(self, descriptor: int, row: int) -> None:
+        if row not in self.known:
+            self.known.add(row)
+            self.write(descriptor, row, b"+")
+
+    def unmark(self, descriptor: int, row: int) -> None:
+        self.write(descriptor, row, b"-")
+
+    def write(self, descriptor: int, row: int, mark: bytes) -> None:
+        # On a full disk, the failure of a test is only checked like any other.
+        with contextlib.suppress(OSError):
+            _write(descriptor, mark, row * COLUMNS + self.column)
+
+    def count(self, descriptor: int, row: int) -> int:
+        """The number of slots that have marked it."""
+        with contextlib.suppress(OSError):
+            return _read(descriptor, COLUMNS, row * COLUMNS).count(b"+")
+        return 0
 
     def begin_test(self) -> None:
         self.of_test = self.clients.open_ports()
 
     def are_shared(self, descriptor: int) -> bool:
-        """Whether another slot has connected to a port of the last test."""
-        with contextlib.suppress(OSError):
-            rows = (_read(descriptor, COLUMNS, port * COLUMNS) for port in list(self.of_test))
-            return any(row.count(b"+") > 1 for row in rows)
-        return False
+        """Whether another slot has connected to a server of the last test."""
+        return any(self.count(descriptor, row) > 1 for row in self.of_test | self.databases)

@@ -12,6 +12,7 @@ from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
 from muster_pytest import bottlenecks, guards, junit, scheduler, timing
 from muster_pytest.ahead import Helpers
+from muster_pytest.drivers import Drivers
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.replay import journals
 from muster_pytest.rewritten import Cache
@@ -38,8 +39,10 @@ class Plugin:
         self.loading.start()
         self.rewritten = Cache()
         self.helpers = Helpers(self.rewritten)
+        self.drivers = Drivers()
         if not context.one_slot:
             self.rewritten.start()
+            self.drivers.watch()
         self.loops = loops.Loops(self.loading)
         self.around = loops.Around(self.loops, self.list_and_serve)
         self.connection = None
@@ -76,6 +79,7 @@ class Plugin:
         known = early_config.known_args_namespace
         options.neutralise_distribution(early_config, known, self.wishes)
         self.twins.follow_options(early_config)
+        self.drivers.project = str(early_config.rootpath)
         if self.context.role == "collect":
             known.no_cov = True
         elif self.context.role == "runner":
@@ -360,14 +364,18 @@ class Plugin:
                 runner.gave_way = True
                 pytest.fail(f"another slot has {copy.name}", pytrace=False)
         waiting = elsewhere.Waiting(copy) if runner.has_others and elsewhere.may_wait() else contextlib.nullcontext()
-        with waiting, runner.ports.paused() if fixturedef.scope == "session" else contextlib.nullcontext():
+        with waiting, contextlib.ExitStack() as stack:
+            if fixturedef.scope == "session":
+                stack.enter_context(runner.ports.paused())
+                stack.enter_context(runner.databases.session_setup(fixturedef))
             raised = (yield).excinfo
         if fixturedef.scope == "session":
             runner.setups.add(_monotonic() - began, fixturedef)
         if copy is not None:
-            copy.end(is_made=raised is None)
+            # A command may have changed the database before this runner was refused.
+            copy.end(is_made=raised is None or (runner.databases.refused is not None and copy.has_run_command()))
             runner.copies.append(copy)
-        if raised is not None and runner.has_others:
+        if raised is not None and runner.has_others and runner.databases.refused is None:
             runner.gave_way |= elsewhere.is_skip_for_taken(raised[1]) or (copy is not None and copy.is_made_elsewhere())
 
     @pytest.hookimpl(tryfirst=True)

@@ -20,6 +20,7 @@ from muster_pytest import (
     again,
     beside,
     child,
+    databases,
     garbage,
     journal,
     processes,
@@ -100,6 +101,7 @@ class Replay:
         reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
         reordered.tell_timed([record["timed"] for record in self.found if "timed" in record])
         reordered.tell_unchecked({record["unchecked"] for record in self.found if "unchecked" in record})
+        databases.tell({record["shared_database"] for record in self.found if "shared_database" in record})
         unrestored.tell([record["unrestored"] for record in self.found if "unrestored" in record])
         ended: dict[int, tuple[child.Node, str | None]] = {}
         for record in self.found:

@@ -15,6 +15,7 @@ from muster_pytest import capture, elsewhere, environment, limits, outcome, outp
 from muster_pytest.added import Added
 from muster_pytest.attempts import Allure
 from muster_pytest.checks import Checks
+from muster_pytest.databases import Databases
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
 from muster_pytest.listing import Stand
 from muster_pytest.ports import Ports
@@ -97,6 +98,7 @@ class Runner:
         self.setups = Setups(self.idle)
         self.added = Added(session)
         self.ports = Ports(context.slot)
+        self.databases = Databases(self)
         self.pools = pools.Share(context)
         self.unrestored = Unrestored()
         self.has_siblings = context.slots > 1
@@ -201,6 +203,7 @@ class Runner:
             broken("the runner cannot go on")
         self.has_others = False
         self.give_back()
+        self.databases.stop()
         self.journal.keep_summaries(self.unrestored.summary(), self.checks.times.summary())
 
     def next_given(self):
@@ -354,9 +357,11 @@ class Runner:
 
     def run_protocol(self, item: pytest.Item, following: object) -> None:
         self.ports.begin(item)
+        self.databases.begin()
         try:
             self.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
         finally:
+            self.databases.end()
             self.ports.end()
         self.unrestored.after_test(self.checks.sequence.last, item.nodeid)
 
@@ -445,7 +450,7 @@ class Runner:
     def tear_down_leftovers(self, following: object) -> None:
         """What fails now can be no test's any more."""
         call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(following), "teardown")
-        if call.excinfo is not None:
+        if call.excinfo is not None and self.databases.refused is None:
             self.leftover_failed = True
             sys.__stderr__.write(f"error in the teardown after the last test:\n{call.excinfo.getrepr()}\n")
             sys.__stderr__.flush()
@@ -466,6 +471,7 @@ class Runner:
 
     def before_teardown(self):
         self.ending = True
+        self.databases.before_teardown()
         if self.token is None or self.connection.is_foreign():
             # One of those that run before the test that was asked for, or one in a child, as with pytest-forked.
             return

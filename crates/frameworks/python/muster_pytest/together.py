@@ -209,6 +209,9 @@ def of_process(session: pytest.Session, wants_workers: bool) -> str:
     port = muster.watch.opened.listening()
     if port:
         return f"the suite listens on {port} from when it is loaded, which only one process can"
+    database = muster.drivers.loaded_with
+    if database and not (wants_workers or muster.context.independent or muster.watch.asks_for_worker):
+        return f"the suite uses {database} while it is loaded. If its tests can run side by side, add -- -n auto"
     for plugin in () if wants_workers else session.config.pluginmanager.get_plugins():
         begins, ends = (gathering.own_hooks(plugin, names) for names in (BEGINS, ENDS))
         if begins and ends and not (expects_workers(plugin) or only_removes_own_directory(plugin, begins, ends)):

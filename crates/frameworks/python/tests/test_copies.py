@@ -88,7 +88,7 @@ def test_fixture_that_no_runner_has(suite, keeper, scope, body, outcome):
     [
         ("", "subprocess.call(['true'])", True),
         ("", "subprocess.Popen(['true'])", True),
-        ("", "sqlite3.connect('shop.db')", True),
+        ("", "sqlite3.connect('.shop.db')", True),
         ("worker_id", "sqlite3.connect(worker_id)", False),
         ("", "{'in': 'memory'}", False),
     ],

@@ -10,10 +10,11 @@ ASK = """
 import sys
 sys.path.insert(0, {home!r})
 import pytest
-from muster_pytest import capture, environment, together
+from muster_pytest import capture, drivers, environment, together
 class Muster:
     __name__ = "muster"
     context = environment.Context({{}})
+    drivers = drivers.Drivers()
     watch = environment.Watch()
     watch.look_at_descriptors()
     watch.start()

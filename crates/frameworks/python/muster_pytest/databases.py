@@ -1,0 +1,169 @@
+"""Gives each database to one runner at a time. Tests that were written for one process empty its tables, or count its rows.
+
+The first runner that connects has it until its end. Another one is stopped before it can send a command, and its test goes elsewhere.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import select
+import signal
+import sys
+import threading
+import zlib
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from muster_pytest import gathering, limits, sqlite_files
+from muster_pytest.drivers import SQLITE
+from muster_pytest.outcome import first_line
+from muster_pytest.peers import ANY_DATABASE, DATABASES
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from muster_pytest.drivers import Connection, Database
+
+# Tests may replace these.
+_lock, _getpid, _poll = fcntl.lockf, os.getpid, select.poll
+_Timer, _thread, _kill = threading.Timer, threading.get_ident, signal.pthread_kill
+POLL_MS = 5
+# The locks are bytes of the file of ports, from this one on.
+FIRST_LOCK = 1 << 20
+# Programs connect to these in order to create or drop another database.
+FOR_MAINTENANCE = frozenset((("PostgreSQL", "postgres"), ("PostgreSQL", "template1"), ("MySQL", "")))
+
+
+class Databases:
+    """One for each runner."""
+
+    def __init__(self, runner: Any) -> None:
+        self.runner = runner
+        self.ports = runner.ports
+        self.plugin = runner.config.pluginmanager.get_plugin("muster")
+        self.pid, self.main = _getpid(), _thread()
+        # False if the user says that tests can run side by side.
+        self.is_exclusive = not (self.plugin.wishes.processes or runner.context.independent)
+        self.may_give_way = self.is_in_test = False
+        self.allowed: set[Database] = set()
+        self.refused: Database | None = None
+        self.in_aware_setup = False
+        self.timer: threading.Timer | None = None
+
+    def begin(self) -> None:
+        """Call before each test."""
+        if self.ports.descriptor < 0:
+            return
+        self.plugin.drivers.listener = self.connected
+        self.may_give_way = self.is_exclusive and self.runner.has_others
+        self.is_in_test = True
+
+    def before_teardown(self) -> None:
+        """A teardown is never interrupted."""
+        self.is_in_test = False
+        if self.timer is not None:
+            self.timer.cancel()
+
+    def end(self) -> None:
+        self.before_teardown()
+        for database in [each for each in list(self.allowed) if each.kind == SQLITE and not sqlite_files.exists(each.host)]:
+            self.allowed.remove(database)
+            with contextlib.suppress(OSError):
+                _lock(self.ports.descriptor, fcntl.LOCK_UN, 1, FIRST_LOCK + number_of(database))
+        self.runner.gave_way |= self.refused is not None and self.may_give_way
+
+    def stop(self) -> None:
+        """Call after the last teardown. The hooks at the end of pytest must not fail."""
+        self.may_give_way = False
+        if self.refused is not None:
+            self.runner.journal.keep_shared_database(str(self.refused))
+
+    @contextlib.contextmanager
+    def session_setup(self, fixture: pytest.FixtureDef[object]) -> Iterator[None]:
+        """Plugins make a database for each worker, and so does a fixture that asks for its worker."""
+        before = self.in_aware_setup
+        self.in_aware_setup = "worker_id" in getattr(self.runner.item, "fixturenames", ()) or not gathering.is_own(fixture.func)
+        try:
+            yield
+        finally:
+            self.in_aware_setup = before
+
+    def connected(self, made: Connection) -> None:
+        database = made.database
+        if database in self.allowed:
+            return
+        if self.in_aware_setup and (database.kind, database.name) in FOR_MAINTENANCE:
+            self.allowed.add(database)
+            return
+        is_free = not self.is_exclusive or self.take(database)
+        can_stop = self.refused is not None or _thread() == self.main or self.can_interrupt()
+        if self.may_give_way and not is_free and can_stop and may_be_written(database):
+            made.close()
+            self.give_way(database)
+        self.allowed.add(database)
+        self.ports.peers.note_database(self.ports.descriptor, DATABASES[number_of(database) % len(DATABASES)])
+
+    def take(self, database: Database) -> bool:
+        """Returns false if another runner has it."""
+        # What is left of a refused test must not take it when it becomes free. A forked child lacks the locks of its parent.
+        if self.refused is not None or _getpid() != self.pid:
+            return self.refused is None
+        self.wait_for_first(database)
+        try:
+            _lock(self.ports.descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, FIRST_LOCK + number_of(database))
+        except OSError as error:
+            # If a test has closed the descriptor, nobody knows.
+            return not isinstance(error, (BlockingIOError, PermissionError))
+        self.ports.peers.mark(self.ports.descriptor, ANY_DATABASE)
+        return True
+
+    def wait_for_first(self, database: Database) -> None:
+        """Lets the runner with the first tests connect first, so that all tests can run in pytest's order."""
+        context, sequence = self.runner.context, self.runner.checks.sequence
+        is_early = len(sequence.ran) == 1 and not sequence.is_in_order() and not self.allowed
+        if is_early and self.may_give_way and context.only_worker and f"gw{context.slot}" not in str(database):
+            wait_until(lambda: self.ports.peers.count(self.ports.descriptor, ANY_DATABASE) > 0)
+
+    def can_interrupt(self) -> bool:
+        return self.is_in_test and callable(signal.getsignal(signal.SIGINT))
+
+    def give_way(self, database: Database) -> None:
+        self.refused = self.refused or database
+        if not self.allowed:
+            # It has sent nothing, so the other runner's failures need no check.
+            self.ports.peers.unmark(self.ports.descriptor, database.port)
+        if self.timer is None and self.can_interrupt():
+            # The error may end only a thread or a task, for which the test then waits for ever.
+            self.timer = _Timer(limits.DATABASE_REFUSED_S, _kill, (self.main, signal.SIGINT))
+            self.timer.daemon = True
+            self.timer.start()
+        pytest.fail(f"another slot uses {database}", pytrace=False)
+
+
+def number_of(database: Database) -> int:
+    return zlib.crc32(ascii(tuple(database)).encode())
+
+
+def may_be_written(database: Database) -> bool:
+    """Only a file shows that."""
+    return database.kind != SQLITE or wait_until(lambda: sqlite_files.is_changed(database.host))
+
+
+def wait_until(condition: Callable[[], bool]) -> bool:
+    for _ in range(limits.DATABASE_WAIT_MS // POLL_MS):
+        if condition():
+            return True
+        _poll().poll(POLL_MS)
+    return False
+
+
+def tell(shared: set[str]) -> None:
+    """In the template: says why slots were idle."""
+    if shared:
+        sys.stderr.write(
+            f"muster: tests share {first_line(min(shared))}, so fewer slots were used.\n"
+            "        If they can run side by side, as with pytest-xdist, add -- -n auto.\n"
+        )

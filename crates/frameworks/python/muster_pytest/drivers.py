@@ -1,0 +1,193 @@
+"""Notices which databases a process connects to. Drivers written in C do not use Python's sockets, so each driver is wrapped."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import sys
+from importlib.machinery import SourceFileLoader
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from muster_pytest import sqlite_files
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from importlib.machinery import ModuleSpec
+    from types import ModuleType
+
+    Reader = Callable[["Call"], "Connection"]
+
+LOOPBACK = frozenset(("", "127.0.0.1", "::1"))
+SQLITE = "SQLite"
+
+
+class Database(NamedTuple):
+    kind: str
+    # Or the path of a socket or file.
+    host: str
+    port: int
+    name: str
+
+    def __str__(self) -> str:
+        place = f"{self.host}:{self.port}" if self.port else self.host
+        return f"the {self.kind} database {self.name} at {place}" if self.name else f"{self.kind} at {place}"
+
+
+class Call(NamedTuple):
+    """A call of a driver that has connected."""
+
+    # For a method, its object.
+    first: Any
+    named: dict[str, Any]
+    result: Any
+
+
+class Connection(NamedTuple):
+    database: Database
+    close: Callable[[], object]
+
+
+def connection(kind: str, host: object, port: Any, name: object, close: Callable[[], object]) -> Connection:
+    host, name = (part.decode(errors="replace") if isinstance(part, bytes) else str(part or "") for part in (host, name))
+    return Connection(Database(kind, "localhost" if host in LOOPBACK else host, int(port or 0), name), close)
+
+
+def of_psycopg2(call: Call) -> Connection:
+    info = call.result.info
+    return connection("PostgreSQL", info.host, info.port, info.dbname, call.result.close)
+
+
+def of_psycopg(call: Call) -> Connection:
+    raw = call.first.pgconn
+    return connection("PostgreSQL", raw.host, raw.port, raw.db, raw.finish)
+
+
+def of_asyncpg(call: Call) -> Connection:
+    client = call.first
+    host, port = client._addr.split("/.s.PGSQL.") if isinstance(client._addr, str) else client._addr
+    return connection("PostgreSQL", host, port, client._params.database, client.terminate)
+
+
+def of_pymysql(call: Call) -> Connection:
+    client = call.first
+    return connection("MySQL", client.unix_socket or client.host, client.port, client.db, client.close)
+
+
+def of_mysqlclient(call: Call) -> Connection:
+    named, client = call.named, call.first
+    name = named.get("database", named.get("db"))
+    return connection("MySQL", named.get("unix_socket") or named.get("host"), client.port, name, client.close)
+
+
+def of_redis(call: Call) -> Connection:
+    client = call.first
+    host, port = (client.path, 0) if hasattr(client, "path") else (client.host, client.port)
+    return connection("Redis", host, port, str(client.db), (call.result or client._writer).close)
+
+
+def of_pymongo(call: Call) -> Connection:
+    """This call only chooses a server, so there is nothing to close."""
+    host, port = call.result.description.address
+    return connection("MongoDB", host, port, "", bool)
+
+
+def of_sqlite(call: Call) -> Connection:
+    path = sqlite_files.path_of(call.named.get("database", call.first), call.named.get("uri", False))
+    return Connection(Database(SQLITE, path, 0, ""), call.result.close)
+
+
+REDIS: dict[str, Reader] = {"Connection._connect": of_redis, "UnixDomainSocketConnection._connect": of_redis}
+MONGO: dict[str, Reader] = {"Topology.select_server": of_pymongo}
+# By module: the functions that connect, and how to read their calls.
+DRIVERS: dict[str, dict[str, Reader]] = {
+    "psycopg2": {"_connect": of_psycopg2},
+    "psycopg": {"BaseConnection.__init__": of_psycopg},
+    "asyncpg": {"Connection.__init__": of_asyncpg},
+    "pymysql.connections": {"Connection.connect": of_pymysql},
+    "MySQLdb.connections": {"Connection.__init__": of_mysqlclient},
+    "redis.connection": REDIS,
+    "redis.asyncio.connection": REDIS,
+    "valkey.connection": REDIS,
+    "valkey.asyncio.connection": REDIS,
+    "pymongo.topology": MONGO,
+    "pymongo.synchronous.topology": MONGO,
+    "pymongo.asynchronous.topology": MONGO,
+    "sqlite3.dbapi2": {"connect": of_sqlite},
+}
+
+
+class Unbound:
+    """Stands for a built-in function, which does not become a method in a class."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        functools.update_wrapper(self, function)
+        self.function = function
+
+    def __call__(self, *arguments: Any, **named: Any) -> Any:
+        __tracebackhide__ = True
+        return self.function(*arguments, **named)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return functools.partial, (inspect.unwrap(self.function),)
+
+
+class Drivers:
+    """A finder of modules that wraps each driver when it is imported."""
+
+    def __init__(self) -> None:
+        self.project = ""
+        # The first one that was used before there was a listener.
+        self.loaded_with: Database | None = None
+        self.listener: Callable[[Connection], None] | None = None
+
+    def watch(self) -> None:
+        sys.meta_path.insert(0, self)
+        for name in DRIVERS.keys() & sys.modules.keys():
+            self.wrap(name, sys.modules[name])
+
+    def find_spec(self, name: str, path: Any = None, target: ModuleType | None = None) -> ModuleSpec | None:
+        if name not in DRIVERS or self not in sys.meta_path:
+            return None
+        later = (finder for finder in sys.meta_path[sys.meta_path.index(self) + 1 :] if hasattr(finder, "find_spec"))
+        spec = next(filter(None, (finder.find_spec(name, path, target) for finder in later)), None)
+        # Other loaders may serve several modules.
+        if spec is not None and isinstance(spec.loader, SourceFileLoader):
+            vars(spec.loader)["exec_module"] = functools.partial(self.execute, name, spec.loader)
+        return spec
+
+    def execute(self, name: str, loader: SourceFileLoader, module: ModuleType) -> None:
+        del vars(loader)["exec_module"]
+        loader.exec_module(module)
+        self.wrap(name, module)
+
+    def wrap(self, name: str, module: ModuleType) -> None:
+        for path, read in DRIVERS[name].items():
+            kind, _, function = path.rpartition(".")
+            owner = vars(module).get(kind) if kind else module
+            if hasattr(owner, function):
+                setattr(owner, function, self.watched(getattr(owner, function), read))
+
+    def watched(self, original: Callable[..., Any], read: Reader) -> Callable[..., Any]:
+        def function(*arguments: Any, **named: Any) -> Any:
+            __tracebackhide__ = True
+            return self.note(read, arguments, named, original(*arguments, **named))
+
+        async def coroutine(*arguments: Any, **named: Any) -> Any:
+            __tracebackhide__ = True
+            return self.note(read, arguments, named, await original(*arguments, **named))
+
+        wrapper: Callable[..., Any] = functools.wraps(original)(coroutine if inspect.iscoroutinefunction(original) else function)
+        return Unbound(wrapper) if inspect.isbuiltin(original) else wrapper
+
+    def note(self, read: Reader, arguments: tuple[Any, ...], named: dict[str, Any], result: Any) -> Any:
+        try:
+            made = read(Call(arguments[0] if arguments else None, named, result))
+        except Exception:  # noqa: BLE001 - a mock stands for the connection, or the driver has changed.
+            return result
+        if made.database.kind == SQLITE and not sqlite_files.has_fixed_name(made.database.host, self.project):
+            return result
+        if self.listener is not None:
+            self.listener(made)
+        elif self.loaded_with is None:
+            self.loaded_with = made.database
+        return result

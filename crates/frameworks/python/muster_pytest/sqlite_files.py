@@ -1,0 +1,46 @@
+"""Which files of SQLite tests may share. Most are temporary, belong to a tool, or are only read."""
+
+from __future__ import annotations
+
+import os
+import time
+from urllib.parse import unquote
+
+# Tests may replace these.
+_stat, _cwd, _normal = os.stat, os.getcwd, os.path.normpath
+BEGAN_NS = time.time_ns()
+TEMPORARY = os.environ.get("TMPDIR", "/tmp").rstrip(os.sep)
+
+
+def path_of(database: str | bytes | os.PathLike[str], is_uri: bool) -> str:
+    """Empty for a database in memory, and for one that is opened only for reading."""
+    name = os.fsdecode(database)
+    if is_uri and name.startswith("file:"):
+        name, _, options = name.removeprefix("file:").partition("?")
+        name = unquote(name.removeprefix("//")) if {"mode=ro", "mode=memory", "immutable=1"}.isdisjoint(options.split("&")) else ""
+    return "" if name in ("", ":memory:") else _normal(name if name.startswith(os.sep) else _cwd() + os.sep + name)
+
+
+def has_fixed_name(path: str, project: str) -> bool:
+    """Hidden files and installed packages belong to tools, such as coverage.py."""
+    folder, _, name = path.rpartition(os.sep)
+    if folder == TEMPORARY:
+        return not name.startswith("tmp")
+    inside = path.removeprefix(project)
+    return inside.startswith(os.sep) and inside != path and not any(part in inside for part in ("/.", "/site-packages/", "/popen-gw"))
+
+
+def is_changed(path: str) -> bool:
+    """Whether this run has written it, or has deleted it."""
+    try:
+        return _stat(path).st_mtime_ns > BEGAN_NS or exists(f"{path}-wal")
+    except OSError:
+        return True
+
+
+def exists(path: str) -> bool:
+    try:
+        _stat(path)
+    except OSError:
+        return False
+    return True

@@ -1,0 +1,71 @@
+"""Each driver that muster knows, with a real server. tools/test-drivers.sh starts the servers."""
+
+import os
+
+import pytest
+
+pytestmark = pytest.mark.skipif(not os.environ.get("WITH_DATABASE_SERVERS"), reason="run tools/test-drivers.sh")
+
+POSTGRES, MYSQL = "the PostgreSQL database postgres at localhost:5432", "the MySQL database mysql at localhost:3306"
+REDIS, MONGO = "the Redis database 3 at localhost:6379", "MongoDB at localhost:27017"
+DSN = "'postgresql://postgres@127.0.0.1/postgres'"
+COMMANDS = {
+    "psycopg2": (f"psycopg2.connect({DSN}).cursor().execute('select 1')", POSTGRES),
+    "psycopg": (f"psycopg.connect({DSN}).execute('select 1')", POSTGRES),
+    "psycopg, async": (f"await psycopg.AsyncConnection.connect({DSN})", POSTGRES),
+    "asyncpg": (f"await asyncpg.connect({DSN})", POSTGRES),
+    "pymysql": ("pymysql.connect(user='root', database='mysql').ping()", MYSQL),
+    "MySQLdb": ("MySQLdb.connect(host='127.0.0.1', user='root', database='mysql').ping()", MYSQL),
+    "redis": ("redis.Redis(db=3).ping()", REDIS),
+    "redis.asyncio": ("await redis.asyncio.Redis(db=3).ping()", REDIS),
+    "valkey": ("valkey.Valkey(db=3).ping()", REDIS),
+    "valkey.asyncio": ("await valkey.asyncio.Valkey(db=3).ping()", REDIS),
+    "pymongo": ("pymongo.MongoClient().shop.orders.find_one()", MONGO),
+    "pymongo, async": ("await pymongo.AsyncMongoClient().shop.orders.find_one()", MONGO),
+}
+OWN_DATABASE = """
+import os, psycopg, pytest
+@pytest.fixture(scope="session")
+def shop({arguments}):
+    name = f"shop_{{os.getpid()}}"
+    with psycopg.connect({dsn}, autocommit=True) as admin:
+        admin.execute(f"create database {{name}}")
+    yield name
+    with psycopg.connect({dsn}, autocommit=True) as admin:
+        admin.execute(f"drop database {{name}}")
+def test_a(shop):
+    psycopg.connect({dsn}, dbname=shop).close()
+"""
+DJANGO = """
+INSTALLED_APPS = ["django.contrib.contenttypes"]
+DATABASES = {{"default": dict(ENGINE="django.db.backends.{engine}", NAME="shop", USER="{user}", HOST="127.0.0.1")}}
+"""
+
+
+def outcomes(keeper, *arguments):
+    """Of the only test in two runners. The first one still exists while the second one runs it."""
+    (name,) = keeper.load(*arguments)
+    runners = [keeper.fork(slot, 2) for slot in (0, 1)]
+    results = [runner.run(name, others=True)[0] for runner in runners]
+    assert [runner.stop() for runner in runners] == [0, 0]
+    return [result["outcome"] for result in results]
+
+
+@pytest.mark.parametrize("driver", COMMANDS)
+def test_second_runner_gives_way(suite, keeper, driver):
+    command, database = COMMANDS[driver]
+    suite(test_a=f"import asyncio\nasync def use():\n    import {driver.partition(',')[0]}\n    {command}\ndef test_a(): asyncio.run(use())")
+    assert outcomes(keeper) == ["passed", "elsewhere"]
+    assert f"tests share {database}," in keeper.finish()[1]
+
+
+@pytest.mark.parametrize(("arguments", "second"), [("worker_id", "passed"), ("", "elsewhere")])
+def test_fixture_that_makes_a_database(suite, keeper, arguments, second):
+    suite(test_a=OWN_DATABASE.format(arguments=arguments, dsn=DSN))
+    assert outcomes(keeper) == ["passed", second]
+
+
+@pytest.mark.parametrize(("engine", "user"), [("postgresql", "postgres"), ("mysql", "root")])
+def test_django_has_a_database_for_each_slot(suite, keeper, engine, user):
+    suite(settings=DJANGO.format(engine=engine, user=user), test_a="def test_a(db): pass")
+    assert outcomes(keeper, "-p", "pytest_django.plugin", "--ds=settings") == ["passed", "passed"]
