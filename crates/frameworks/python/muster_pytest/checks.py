@@ -33,7 +33,7 @@ class Checks:
         self.config, self.context, self.tests, self.journal = config, context, tests, kept
         self.sequence = (AnySequence if context.independent else Sequence)(tests, context.only_worker, context.slots)
         self.confirmed = reordered.remembered(config, reordered.CONFIRMED)
-        self.overwrites = Overwrites(context.directory)
+        self.overwrites = Overwrites(context.directory, str(config.rootpath))
         self.has_begun = False
         # How long this process and its session fixtures took to start.
         self.start_s = 0.0

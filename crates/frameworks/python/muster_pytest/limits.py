@@ -45,6 +45,10 @@ INPUT_BYTES_MAX = 16 << 20
 # After a failure beside changed files: how long a runner watches whether others overwrite them, and how often.
 OVERWRITE_WAIT_MS = 500
 OVERWRITE_WAITS_MAX = 3
+# The search for such files in the project: its entries, the directories that it finds, and its pause as a multiple of its time.
+OVERWRITE_ENTRIES_MAX = 5_000
+OVERWRITE_FOLDERS_MAX = 20
+OVERWRITE_SEARCH_PAUSES = 50
 # A failure that may come from a busy machine is checked alone, if its test took this long at most.
 TIMED_S = 20
 # Not while so many failures wait for checks: with a broken server, all its timeouts would be repeated one by one.

@@ -5,17 +5,22 @@ Tests that use the same file at the same time often fail only in an assertion, s
 
 from __future__ import annotations
 
+import contextlib
 import os
 import select
 import time
+from collections import deque
+from itertools import islice
 
-from muster_pytest import journal, limits
+from muster_pytest import journal, limits, tree
 
 # Tests replace these.
 _scan, _stat, _poll, _clock, _now = os.scandir, os.stat, select.poll, time.clock_gettime_ns, time.CLOCK_REALTIME
 # The kernel stamps files with a clock that is up to this much behind.
 STAMP_LAG_NS = 20_000_000
 POLL_MS = 5
+# Names that belong to tools, or to one runner.
+OWN = (".", "popen-gw")
 
 # Time of the last change and size, by path.
 Files = dict[str, tuple[int, int]]
@@ -35,6 +40,23 @@ def files_in(folders: set[str]) -> Files:
     return found
 
 
+def changed_folders(root: str, since_ns: int) -> set[str]:
+    """The directories below `root` in which something has changed. The nearest ones are searched first."""
+    found: set[str] = set()
+    folders, left = deque([root]), limits.OVERWRITE_ENTRIES_MAX
+    while folders and left > 0 and len(found) < limits.OVERWRITE_FOLDERS_MAX:
+        folder = folders.popleft()
+        with contextlib.suppress(OSError), _scan(folder) as entries:
+            for entry in islice((entry for entry in entries if entry.name not in tree.IGNORED and not entry.name.startswith(OWN)), left):
+                left -= 1
+                is_folder = entry.is_dir(follow_symlinks=False)
+                if is_folder:
+                    folders.append(entry.path)
+                if entry.stat(follow_symlinks=False).st_mtime_ns >= since_ns:
+                    found.add(entry.path if is_folder else folder)
+    return found
+
+
 def is_overwritten(before: Files, after: Files) -> bool:
     """Appending to a file, as to a log, does not count. Nor do new entries in a directory."""
     gone = before.keys() - after.keys()
@@ -44,8 +66,12 @@ def is_overwritten(before: Files, after: Files) -> bool:
 class Overwrites:
     """One for each runner. `directory` is shared by the runners of a suite."""
 
-    def __init__(self, directory: str) -> None:
-        self.directory = directory
+    def __init__(self, directory: str, project: str) -> None:
+        self.directory, self.project = directory, project
+        self.started_ns = _clock(_now)
+        # Directories of the project that tests write, and when they may be searched again.
+        self.written: set[str] = set()
+        self.search_ns = 0
         self.is_seen = False
         self.waits_left = limits.OVERWRITE_WAITS_MAX
 
@@ -53,8 +79,9 @@ class Overwrites:
         """Whether the test, which took so long, may have met another in these folders. Waits a moment to see what the others do."""
         if not self.is_seen and not self.waits_left:
             return False
-        files = files_in(folders)
         began = _clock(_now) - int(seconds * 1e9) - STAMP_LAG_NS
+        folders = folders | self.search()
+        files = files_in(folders)
         # A deleted file shows only in its directory.
         changes = [changed for changed, _ in files.values()] + [_stat(folder).st_mtime_ns for folder in folders if os.path.isdir(folder)]
         if max(changes, default=0) < began:
@@ -63,6 +90,14 @@ class Overwrites:
             self.waits_left -= 1
             self.is_seen = self.watch(folders, files, name)
         return self.is_seen
+
+    def search(self) -> set[str]:
+        """Takes only a small share of the time, however many tests fail."""
+        began = _clock(_now)
+        if began >= self.search_ns:
+            self.written = changed_folders(self.project, self.started_ns)
+            self.search_ns = began + (_clock(_now) - began) * limits.OVERWRITE_SEARCH_PAUSES
+        return self.written
 
     def watch(self, folders: set[str], files: Files, name: str) -> bool:
         is_alone = False

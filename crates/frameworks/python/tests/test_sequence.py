@@ -1,6 +1,9 @@
 """Tests that build on what earlier ones have left."""
 
 import json
+import os
+
+import pytest
 
 BUILDING = """
 SHOP = []
@@ -293,3 +296,32 @@ def test_watching_for_overwrites_survives_a_replaced_open(suite, keeper):
     )
     names = keeper.load()
     assert [result["outcome"] for result in keeper.fork(0, 2).run(*names, others=True)] == ["failed", "passed"]
+
+
+@pytest.mark.parametrize(("folder", "collided"), [("var/uploads", True), (".cache/uploads", False)])
+def test_files_that_another_runner_deletes_deep_in_the_project(suite, keeper, folder, collided):
+    root = suite(
+        test_a=f"""
+        import os, time
+        def test_counts():
+            open("{folder}/own", "w").close()
+            assert False
+        def test_cleans():
+            open("begun", "w").close()
+            while not os.path.exists(".stop"):
+                open("{folder}/other", "w").close()
+                time.sleep(0.02)
+                os.remove("{folder}/other")
+                time.sleep(0.02)
+        """
+    )
+    (root / folder).mkdir(parents=True)
+    os.mkfifo(root / "begun")
+    counts, cleans = keeper.load()
+    other = keeper.fork(1, 2)
+    other.until("want")
+    other.give(cleans, others=True)
+    (root / "begun").read_text()
+    (result,) = keeper.fork(0, 2).run(counts, others=True)
+    (root / ".stop").touch()
+    assert result.get("collided", False) == collided
