@@ -57,7 +57,7 @@ class Databases:
         """Call before each test."""
         if self.ports.descriptor < 0:
             return
-        self.plugin.drivers.listener = self.connected
+        self.plugin.drivers.listener = self.ports.listener = self.connected
         self.may_give_way = self.is_exclusive and self.runner.has_others
         self.is_in_test = True
 

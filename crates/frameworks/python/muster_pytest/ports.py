@@ -17,7 +17,7 @@ import threading
 import time
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import limits, wire
+from muster_pytest import drivers, limits, wire
 from muster_pytest.peers import Peers, Sockets
 
 if TYPE_CHECKING:
@@ -53,6 +53,7 @@ class Ports:
         self.wait_s = self.left_s = 0.0
         # The last test has waited for a port, or found it in use.
         self.has_met_other = False
+        self.listener: Callable[[drivers.Connection], None] | None = None
 
     def start(self, config: pytest.Config, directory: str, timeout_ms: int) -> None:
         """Call before a test that may have others beside it."""
@@ -106,13 +107,18 @@ class Ports:
         def method(*arguments: Any, **named: Any) -> Any:
             __tracebackhide__ = True
             # A forked child would wait for its parent.
-            if len(arguments) > 1 and (port := port_of(arguments[1])) and _getpid() == self.pid and isinstance(arguments[0], _Socket):
+            port = port_of(arguments[1]) if len(arguments) > 1 and _getpid() == self.pid and isinstance(arguments[0], _Socket) else 0
+            if port:
                 self.use(arguments[0], port, mode)
             try:
                 return original(*arguments, **named)
             except OSError as error:
                 self.has_met_other |= error.errno == errno.EADDRINUSE
                 raise
+            finally:
+                # Also after an error: a socket that does not block may be connected already.
+                if self.listener and self.modes.get(port) != fcntl.LOCK_EX and (made := drivers.of_socket(arguments[0], port)):
+                    self.listener(made)
 
         return method
 

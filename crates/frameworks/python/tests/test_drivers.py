@@ -1,6 +1,7 @@
 """Each driver that muster knows, with a real server. tools/test-drivers.sh starts the servers."""
 
 import os
+import socket
 
 import pytest
 
@@ -69,3 +70,20 @@ def test_fixture_that_makes_a_database(suite, keeper, arguments, second):
 def test_django_has_a_database_for_each_slot(suite, keeper, engine, user):
     suite(settings=DJANGO.format(engine=engine, user=user), test_a="def test_a(db): pass")
     assert outcomes(keeper, "-p", "pytest_django.plugin", "--ds=settings") == ["passed", "passed"]
+
+
+CLIENTS = ["socket.create_connection(ADDRESS).close()", "asyncio.run(asyncio.open_connection(*ADDRESS))"]
+
+
+@pytest.mark.parametrize("client", CLIENTS)
+def test_server_on_its_usual_port(suite, keeper, client):
+    suite(test_a=f"import asyncio, socket\nADDRESS = '127.0.0.1', 5672\ndef test_a(): {client}")
+    with socket.create_server(("127.0.0.1", 5672)):
+        assert outcomes(keeper) == ["passed", "elsewhere"]
+    assert "tests share RabbitMQ at localhost:5672," in keeper.finish()[1]
+
+
+@pytest.mark.parametrize("body", ["assert socket.socket().connect_ex(ADDRESS)", f"with socket.create_server(ADDRESS): {CLIENTS[0]}"])
+def test_usual_port_without_a_shared_server(suite, keeper, body):
+    suite(test_a=f"import socket\nADDRESS = '127.0.0.1', 5672\ndef test_a():\n    {body}")
+    assert outcomes(keeper) == ["passed", "passed"]
