@@ -74,6 +74,7 @@ run: tests may have changed either.
     setups.py       whether a new process can replace a runner
     added.py        tests that plugins add while others run
     again.py        tests that plugins run again
+    artifacts.py    fixtures that would delete the screenshots of other runners
     elsewhere.py    tests whose fixture only another runner can have
     ports.py        tests that take turns with a port
     peers.py        ... and servers that several runners use

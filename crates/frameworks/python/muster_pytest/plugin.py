@@ -10,7 +10,7 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import bottlenecks, guards, junit, scheduler, timing
+from muster_pytest import artifacts, bottlenecks, guards, junit, scheduler, timing
 from muster_pytest.ahead import Helpers
 from muster_pytest.drivers import Drivers
 from muster_pytest.listing import Listener, Listing
@@ -366,6 +366,7 @@ class Plugin:
         waiting = elsewhere.Waiting(copy) if runner.has_others and elsewhere.may_wait() else contextlib.nullcontext()
         with waiting, contextlib.ExitStack() as stack:
             if fixturedef.scope == "session":
+                stack.enter_context(artifacts.cleaning_once(fixturedef, runner.checks.repairs.directory))
                 stack.enter_context(runner.ports.paused())
                 stack.enter_context(runner.databases.session_setup(fixturedef))
             raised = (yield).excinfo

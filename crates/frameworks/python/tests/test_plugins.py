@@ -269,3 +269,12 @@ def test_hypothesis_generates_the_inputs_of_plain_pytest(suite, keeper, monkeypa
     expected = (folder / "inputs").rename(folder / "expected").read_text()
     keeper.run_all()
     assert (folder / "inputs").read_text() == expected
+
+
+def test_playwright_keeps_the_screenshots_of_other_runners(suite, keeper):
+    test = "import os\ndef test_{0}():\n    os.makedirs('test-results/{0}')\n"
+    root = suite(test_a=test.format("a"), test_b=test.format("b"), **{"test-results/old.png": ""})
+    for name in keeper.load("-p", "pytest_playwright.pytest_playwright"):
+        runner = keeper.fork(0, 2)
+        assert (runner.run(name)[0]["outcome"], runner.stop()) == ("passed", 0)
+    assert sorted(path.name for path in (root / "test-results").iterdir()) == ["a", "b"]
