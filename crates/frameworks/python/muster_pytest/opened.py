@@ -16,6 +16,8 @@ from collections.abc import Iterator
 from muster_pytest.event_loops import IdleLoops
 
 SQLITE = b"SQLite format 3\0"
+# A database is empty until its first table, so only its name shows what it is.
+SQLITE_ENDINGS = (".db", ".db3", ".sqlite", ".sqlite3")
 EPOLL = "eventpoll"
 # As the kernel writes it: of TCP the state, of a local socket a flag.
 LISTENING = "0A"
@@ -190,7 +192,8 @@ def database(descriptor: int) -> str:
         path = os.readlink(f"/proc/self/fd/{descriptor}")
     except OSError:
         return ""
-    return f"the database {os.path.basename(path)}" if begin == SQLITE else ""
+    is_new = not begin and path.endswith(SQLITE_ENDINGS)
+    return f"the database {os.path.basename(path)}" if is_new or begin == SQLITE else ""
 
 
 def children() -> list[int]:

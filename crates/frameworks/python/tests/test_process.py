@@ -217,6 +217,7 @@ def test_a_server_without_a_pipe_is_there_once(suite, keeper):
         ("a pipe", "import os\nkept = os.pipe()\n"),
         ("eventpoll", "import select\nkept = select.epoll()\n"),
         ("the database .shop.db", "import sqlite3\nkept = sqlite3.connect('.shop.db')\nkept.execute('create table if not exists a (b)')\n"),
+        ("the database new.db", "import sqlite3\nkept = sqlite3.connect(':memory:')\nkept.execute('attach \"new.db\" as new')\n"),
         ("getpid", "import os\nNAME = f'shop-{os.getpid()}'\n"),
         ("mkdtemp", "import tempfile\nkept = tempfile.TemporaryDirectory()\n"),
     ],
