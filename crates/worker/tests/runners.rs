@@ -376,5 +376,6 @@ fn unleased_suite_ends_and_reloads() {
     assert_ne!(children().trim(), "", "the template and a runner");
     wait_for("the end of everything", || children().trim().is_empty().then_some(()));
     keeper.renew(support::boottime_ms() + 3_600_000);
-    assert_eq!(run(&mut keeper, 2, "pass").reported(), Outcome::Passed);
+    let again = run(&mut keeper, 2, "pass");
+    assert_eq!(again.reported(), Outcome::Passed, "{}", again.message);
 }

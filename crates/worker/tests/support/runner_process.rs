@@ -100,9 +100,14 @@ fn fork_runner(own: &Own, told: &Value) {
             return;
         }
     }
+    let intermediate = std::process::id();
     // SAFETY: as above. The intermediate process exits at once, so that the keeper becomes the parent.
     if unsafe { libc::fork() } != 0 {
         exit(0);
+    }
+    // The keeper refuses a runner that is not yet its child.
+    while std::os::unix::process::parent_id() == intermediate {
+        std::thread::yield_now();
     }
     let stdio = std::fs::OpenOptions::new().create(true).append(true).open(told["stdio"].as_str().expect("a path"));
     let stdio = stdio.expect("opened");
