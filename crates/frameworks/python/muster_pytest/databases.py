@@ -50,6 +50,7 @@ class Databases:
         self.may_give_way = self.is_in_test = False
         self.allowed: set[Database] = set()
         self.refused: Database | None = None
+        self.refusals = 0
         self.in_aware_setup = False
         self.timer: threading.Timer | None = None
 
@@ -132,6 +133,7 @@ class Databases:
 
     def give_way(self, database: Database) -> None:
         self.refused = self.refused or database
+        self.refusals += 1
         if not self.allowed:
             # It has sent nothing, so the other runner's failures need no check.
             self.ports.peers.unmark(self.ports.descriptor, database.port)

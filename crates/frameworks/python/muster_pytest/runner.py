@@ -448,9 +448,10 @@ class Runner:
         self.ports.release(keep_servers=False)
 
     def tear_down_leftovers(self, following: object) -> None:
-        """What fails now can be no test's any more."""
+        """What fails now can be no test's any more. A refused database is no failure: its runner cleans it."""
+        refusals = self.databases.refusals
         call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(following), "teardown")
-        if call.excinfo is not None and self.databases.refused is None:
+        if call.excinfo is not None and self.databases.refusals == refusals:
             self.leftover_failed = True
             sys.__stderr__.write(f"error in the teardown after the last test:\n{call.excinfo.getrepr()}\n")
             sys.__stderr__.flush()

@@ -17,6 +17,10 @@ def emptied():
     connect()
     open("emptied", "w").close()
 @pytest.fixture(scope="session")
+def broken():
+    yield
+    raise RuntimeError("orders are left")
+@pytest.fixture(scope="session")
 def migrated():
     subprocess.check_call(["true"])
     connect().close()
@@ -62,6 +66,7 @@ def test_in_a_child():
             os._exit(1)
     assert os.wait()[1] == 0
 def test_empties_later(emptied): pass
+def test_breaks_later(broken): pass
 def test_mock(monkeypatch):
     import socket, unittest.mock
     monkeypatch.setattr(socket, "socket", unittest.mock.MagicMock())
@@ -96,15 +101,17 @@ def test_second_runner_gives_way_before_it_writes(suite, keeper, project, name):
     assert f"tests share {project}, so fewer slots were used" in keeper.finish()[1]
 
 
-def test_last_teardown_leaves_the_database_to_its_runner(suite, keeper, project):
+@pytest.mark.parametrize(("name", "code"), [("empties_later", 0), ("breaks_later", 1)])
+def test_last_teardown_ignores_only_a_refusal(suite, keeper, project, name, code):
     keeper.load()
     run(keeper, 0, "connects")
     second = keeper.fork(1, 2)
     second.until("want")
-    second.give("test_a.py::test_empties_later", "test_a.py::test_plain", others=True)
-    second.until("start")
-    second.channel.send("stop")
-    assert second.stop() == 0
+    # With a test still to come, the session's fixtures stay until the runner ends.
+    second.give(*(f"test_a.py::test_{each}" for each in (name, "connects", "plain")), others=True)
+    assert [second.until("result")["outcome"] for _ in range(2)] == ["passed", "elsewhere"]
+    assert second.stop() == code
+    assert ("orders are left" in second.stdio_text()) == bool(code)
     assert not (suite.folder / "emptied").exists()
 
 
@@ -194,3 +201,10 @@ def test_file_of_sqlite(suite, keeper, name, command, more, second):
         database.execute("create table orders (id)")
     keeper.load()
     assert [run(keeper, slot, "a")[1]["outcome"] for slot in (0, 1)] == ["passed", second]
+
+
+def test_file_of_sqlite_that_is_open_while_the_suite_is_loaded(suite, keeper):
+    suite(conftest="import sqlite3\nkept = sqlite3.connect('shop.db')", test_a="def test_0(): pass\ndef test_1(): pass")
+    keeper.load()
+    assert keeper.ready()["whole"]
+    assert "shop.db while it is loaded" in str(keeper.listing)
