@@ -24,7 +24,7 @@ from muster_pytest import (
     surroundings,
 )
 from muster_pytest.callees import Callees
-from muster_pytest.fixed_files import PRIVATE, overwritten_by
+from muster_pytest.fixed_files import PRIVATE, is_private, overwritten_by
 
 STORE_GLOBAL, STORE_ATTR, STORE_SUBSCR = (dis.opmap[name] for name in ("STORE_GLOBAL", "STORE_ATTR", "STORE_SUBSCR"))
 FILLING = frozenset(("add", "append", "extend", "insert", "setdefault", "update"))
@@ -43,16 +43,18 @@ def sets_attribute_of_pytest(function: FunctionType) -> bool:
     return any(step.opname == "STORE_ATTR" and steps[at - 1].argval == "pytest" for at, step in enumerate(steps))
 
 
-def empties_directory(code: CodeType) -> bool:
+def empties_directory(fixture: FunctionType) -> bool:
     """Whether a fixture begins by emptying a directory. That one is not new, so another process would empty it again."""
-    if "rmtree" not in code.co_names and DELETING.isdisjoint(code.co_names):
+    code = fixture.__code__
+    if set(code.co_varnames[: code.co_argcount]) - {"self", "cls", "request", "pytestconfig"} or is_private(fixture):
         return False
-    arguments = set(code.co_varnames[: code.co_argcount]) - {"self", "cls", "request", "pytestconfig"}
-    if arguments or any(map(PRIVATE.search, (*code.co_names, *code.co_varnames))):
+    called = (function for function, _ in Callees(set()).named_by(fixture).functions)
+    removing = {"rmtree", *(each.__name__ for each in called if "rmtree" in each.__code__.co_names and not is_private(each))}
+    if (removing | DELETING).isdisjoint(code.co_names):
         return False
     setup = takewhile(lambda step: step.opname != "YIELD_VALUE", dis.get_instructions(code))
     names = {step.argval for step in setup if step.opcode in dis.hasname}
-    return "rmtree" in names or not (LISTING.isdisjoint(names) or DELETING.isdisjoint(names))
+    return not removing.isdisjoint(names) or not (LISTING.isdisjoint(names) or DELETING.isdisjoint(names))
 
 
 class Fixture(NamedTuple):
@@ -180,7 +182,7 @@ class Coupled:
             is_shared = definition.scope not in ("function", "class")
             self.fixtures[id(definition)] = Fixture(
                 is_empty=function is not None and is_shared and records.gives_empty(function),
-                clears=function is not None and is_shared and empties_directory(function.__code__),
+                clears=function is not None and is_shared and empties_directory(function),
                 skipping=[function] if function is not None and not stores.SKIPS.isdisjoint(function.__code__.co_names) else [],
                 is_checked=function is not None and definition.scope == "module" and bool(records.used_after(function)),
                 written=overwritten_by(function, item) if function is not None else set(),
