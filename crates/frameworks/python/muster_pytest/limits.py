@@ -49,10 +49,17 @@ OVERWRITE_WAITS_MAX = 3
 OVERWRITE_ENTRIES_MAX = 5_000
 OVERWRITE_FOLDERS_MAX = 20
 OVERWRITE_SEARCH_PAUSES = 50
-# A failure that may come from a busy machine is checked alone, if its test took this long at most.
+# The search for such files elsewhere: the source that is read for their names, and the entries of each directory such as /tmp.
+NAMED_SOURCE_BYTES_MAX = 16 << 20
+NAMED_ENTRIES_MAX = 50_000
+# A failure that may come from a busy machine, or from another slot's program, is checked alone, if its test took this long at most.
 TIMED_S = 20
 # Not while so many failures wait for checks: with a broken server, all its timeouts would be repeated one by one.
 TIMED_DOUBTS_MAX = 10
+# Once so many failures have come again alone, and none has gone, only the first failure of each file is checked alone.
+REPEATED_FAILURES_MAX = 20
+# The end of an error's message, or of a test's output, that is searched for signs of a collision.
+IN_USE_CHARS_MAX = 64 << 10
 # Files of one runner whose failures are checked in a process each. Further files share one.
 DOUBTED_FILES_MAX = 10
 # Files that are named because their tests passed only then.

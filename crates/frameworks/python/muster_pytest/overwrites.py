@@ -13,6 +13,7 @@ from collections import deque
 from itertools import islice
 
 from muster_pytest import journal, limits, tree
+from muster_pytest.named_places import NamedPlaces
 
 # Tests replace these.
 _scan, _stat, _poll, _clock, _now = os.scandir, os.stat, select.poll, time.clock_gettime_ns, time.CLOCK_REALTIME
@@ -27,6 +28,7 @@ Files = dict[str, tuple[int, int]]
 
 
 def files_in(folders: set[str]) -> Files:
+    """Also takes the paths of single files."""
     found: Files = {}
     for folder in folders:
         try:
@@ -34,16 +36,20 @@ def files_in(folders: set[str]) -> Files:
                 for entry in (entry for entry in entries if not entry.name.startswith((".", "__pycache__"))):
                     status = entry.stat(follow_symlinks=False)
                     found[entry.path] = status.st_mtime_ns, status.st_size if entry.is_file() else -1
+        except NotADirectoryError:
+            with contextlib.suppress(OSError):
+                status = _stat(folder)
+                found[folder] = status.st_mtime_ns, status.st_size
         except OSError:
             # Something was deleted meanwhile. It is then missing here, too.
             continue
     return found
 
 
-def changed_folders(root: str, since_ns: int) -> set[str]:
-    """The directories below `root` in which something has changed. The nearest ones are searched first."""
+def changed_folders(roots: list[str], since_ns: int) -> set[str]:
+    """The directories below `roots` in which something has changed. The nearest ones are searched first."""
     found: set[str] = set()
-    folders, left = deque([root]), limits.OVERWRITE_ENTRIES_MAX
+    folders, left = deque(roots), limits.OVERWRITE_ENTRIES_MAX
     while folders and left > 0 and len(found) < limits.OVERWRITE_FOLDERS_MAX:
         folder = folders.popleft()
         with contextlib.suppress(OSError), _scan(folder) as entries:
@@ -57,6 +63,14 @@ def changed_folders(root: str, since_ns: int) -> set[str]:
     return found
 
 
+def last_change(path: str) -> int:
+    """0 if it is gone."""
+    try:
+        return _stat(path).st_mtime_ns
+    except OSError:
+        return 0
+
+
 def is_overwritten(before: Files, after: Files) -> bool:
     """Appending to a file, as to a log, does not count. Nor do new entries in a directory."""
     gone = before.keys() - after.keys()
@@ -68,8 +82,9 @@ class Overwrites:
 
     def __init__(self, directory: str, project: str) -> None:
         self.directory, self.project = directory, project
+        self.named = NamedPlaces(project, directory)
         self.started_ns = _clock(_now)
-        # Directories of the project that tests write, and when they may be searched again.
+        # Places that tests may write, and when they may be searched again.
         self.written: set[str] = set()
         self.search_ns = 0
         self.is_seen = False
@@ -83,7 +98,7 @@ class Overwrites:
         folders = folders | self.search()
         files = files_in(folders)
         # A deleted file shows only in its directory.
-        changes = [changed for changed, _ in files.values()] + [_stat(folder).st_mtime_ns for folder in folders if os.path.isdir(folder)]
+        changes = [changed for changed, _ in files.values()] + [*map(last_change, folders)]
         if max(changes, default=0) < began:
             return False
         if not self.is_seen:
@@ -95,7 +110,8 @@ class Overwrites:
         """Takes only a small share of the time, however many tests fail."""
         began = _clock(_now)
         if began >= self.search_ns:
-            self.written = changed_folders(self.project, self.started_ns)
+            named = self.named.search()
+            self.written = changed_folders([self.project, *sorted(named)], self.started_ns) | named
             self.search_ns = began + (_clock(_now) - began) * limits.OVERWRITE_SEARCH_PAUSES
         return self.written
 

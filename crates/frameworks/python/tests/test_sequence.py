@@ -298,26 +298,37 @@ def test_watching_for_overwrites_survives_a_replaced_open(suite, keeper):
     assert [result["outcome"] for result in keeper.fork(0, 2).run(*names, others=True)] == ["failed", "passed"]
 
 
-@pytest.mark.parametrize(("folder", "collided"), [("var/uploads", True), (".cache/uploads", False)])
-def test_files_that_another_runner_deletes_deep_in_the_project(suite, keeper, folder, collided):
+@pytest.mark.parametrize(
+    ("folder", "is_named", "collided"),
+    [
+        ("var/uploads", False, True),
+        (".cache/uploads", True, True),
+        (".cache/uploads", False, False),
+        ("../home/.config/shop", True, True),
+        ("../home/.config/shop", False, False),
+        ("../temporary/shop/uploads", True, True),
+    ],
+)
+def test_files_that_another_runner_deletes(suite, keeper, folder, is_named, collided):
     root = suite(
         test_a=f"""
         import os, time
+        FOLDER = {repr(folder) if is_named else "os.environ['FOLDER']"}
         def test_counts():
-            open("{folder}/own", "w").close()
+            open(f"{{FOLDER}}/own", "w").close()
             assert False
         def test_cleans():
             open("begun", "w").close()
             while not os.path.exists(".stop"):
-                open("{folder}/other", "w").close()
+                open(f"{{FOLDER}}/other", "w").close()
                 time.sleep(0.02)
-                os.remove("{folder}/other")
+                os.remove(f"{{FOLDER}}/other")
                 time.sleep(0.02)
         """
     )
     (root / folder).mkdir(parents=True)
     os.mkfifo(root / "begun")
-    counts, cleans = keeper.load()
+    counts, cleans = keeper.load(env={"FOLDER": folder, "HOME": str(root.parent / "home"), "TMPDIR": str(root.parent / "temporary")})
     other = keeper.fork(1, 2)
     other.until("want")
     other.give(cleans, others=True)
