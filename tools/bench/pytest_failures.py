@@ -30,6 +30,7 @@ def modules(check: str = "True", argument: str = "") -> Files:
 
 
 SERVER = "import pytest\n\n\n@pytest.fixture(scope='session')\ndef server():\n    open('no-such-socket')\n"
+PROGRAM = "not __import__('subprocess').call(['sh', '-c', 'sleep 0.02; false'])"
 # The files, and the arguments of pytest.
 SUITES: dict[str, tuple[Files, list[str]]] = {
     "one-failure": (modules() | {"test_5.py": module(100, "number < 99")}, []),
@@ -38,6 +39,7 @@ SUITES: dict[str, tuple[Files, list[str]]] = {
     "every-tenth": (modules("number % 10"), []),
     "one-file": ({"test_0.py": module(800, "number % 10")}, []),
     "no-server": (modules(argument="server") | {"conftest.py": SERVER}, ["--tb=short"]),
+    "broken-program": ({f"test_{number:02}.py": module(20, PROGRAM) for number in range(40)}, ["--tb=short"]),
     "all-broken": ({f"test_{number:02}.py": module(450, "False") for number in range(20)}, ["--tb=line"]),
 }
 

@@ -8,10 +8,12 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import journal, limits, reordered
+from muster_pytest.alone import Alone, place_of
 from muster_pytest.bottlenecks import Times
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
 from muster_pytest.repairs import Repairs
+from muster_pytest.scoreboard import DOUBTED, IN_ORDER, ONLY_TIMED
 from muster_pytest.sequence import AnySequence, Sequence
 from muster_pytest.traces import Traces
 
@@ -24,8 +26,6 @@ if TYPE_CHECKING:
 Entry = dict[str, Any]
 Result = dict[str, Any]
 UNFINISHED = {"outcome": "failed", "message": "it failed once, and its check was not finished", "doubtful": True, "shares_check": True}
-# On the scoreboard: the failure is checked only because the machine was busy.
-ONLY_TIMED = 2
 
 
 class Checks:
@@ -44,6 +44,9 @@ class Checks:
         self.is_repaired = False
         # The failure of the last test may come from a busy machine; and there is no other reason for its check.
         self.is_timed = self.is_only_timed = False
+        self.alone = Alone(self.sequence)
+        # Of the last test: it has failed behind the right tests; it has failed where it did before its check.
+        self.was_in_order = self.is_same = False
 
     def begin(self, entry: Entry) -> None:
         """Call before the first test. The directory of its output belongs to the run."""
@@ -63,9 +66,25 @@ class Checks:
         """Whether the test has failed before a kill, and now comes without its check."""
         return not entry.get("in_order") and bool(self.sequence.board.doubted[self.sequence.positions[entry["item"]]])
 
-    def reminder(self) -> Result:
-        """Asks for the check without running the test, which could overwrite the files of its failure."""
-        return {**UNFINISHED, "may_stop": bool(self.context.failures_max)}
+    def instead(self, entry: Entry) -> Result | None:
+        """Asks for a check without running the test, which could overwrite the files of its failure. None if the test is to run."""
+        if self.is_forgotten(entry):
+            return {**UNFINISHED, "may_stop": bool(self.context.failures_max)}
+        return {**UNFINISHED, "widens": True} if entry.get("in_order") and self.alone.postpones(entry) else None
+
+    def spared(self, entry: Entry) -> list[pytest.TestReport]:
+        """The reports of the test's first failure, if that counts without a check. Allure would lack a test that does not run."""
+        if not self.alone.spares(entry) or self.config.pluginmanager.hasplugin("allure_listener"):
+            return []
+        return self.repairs.kept(self.sequence.positions[entry["item"]])
+
+    def note_spared(self, entry: Entry, item: pytest.Item, result: Result) -> None:
+        self.forget(self.sequence.positions[entry["item"]])
+        self.journal.keep_confirmed(reordered.signature(item.nodeid, result))
+
+    def forget(self, position: int) -> None:
+        self.sequence.board.doubted[position] = 0
+        self.repairs.forget(position)
 
     def note_repeats(self, entry: Entry) -> None:
         self.repairs.inputs.note_repeats(self.sequence.positions[entry["item"]])
@@ -74,11 +93,13 @@ class Checks:
         self.sequence.add(entry["item"])
         self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.traces.begin(start_s)
-        self.is_only_timed = self.sequence.board.doubted[self.sequence.last] == ONLY_TIMED
+        self.is_only_timed = bool(self.sequence.board.doubted[self.sequence.last] & ONLY_TIMED)
+        self.was_in_order = False
         if self.sequence.board.doubted[self.sequence.last]:
             self.repairs.watch(self.sequence.last, self.sequence.board.groups)
 
     def reports_that_count(self, item: pytest.Item, reports: list[pytest.TestReport]) -> list[pytest.TestReport]:
+        self.is_same = bool(self.repairs.reports) and place_of(self.repairs.revived(self.repairs.reports)) == place_of(reports)
         first = self.repairs.first_failure(item, has_failed=any(report.failed for report in reports))
         self.is_repaired = bool(first)
         return first or reports
@@ -89,8 +110,7 @@ class Checks:
         problem, self.repairs.problem = self.repairs.problem, ""
         if "doubtful" not in result:
             if doubted[position]:
-                doubted[position] = 0
-                self.repairs.forget(position)
+                self.forget(position)
             if problem and result["outcome"] != "failed":
                 result.update(outcome="failed", message=problem, phase="call")
         elif self.repairs.directory and not self.is_repaired and any(report.failed for report in reports):
@@ -99,7 +119,7 @@ class Checks:
             except OSError as error:
                 sys.stderr.write(f"muster: cannot save this failure, so it is not checked in pytest's order: {error}\n")
                 del result["doubtful"]
-            doubted[position] = ("doubtful" in result) * (ONLY_TIMED if self.is_only_timed else 1)
+            doubted[position] = ("doubtful" in result) * (DOUBTED | ONLY_TIMED * self.is_only_timed | IN_ORDER * self.was_in_order)
 
     def note_end(self, entry: Entry, result: Result, seconds: float, start_s: float) -> None:
         self.sequence.took(entry["item"], seconds)
@@ -111,9 +131,13 @@ class Checks:
     def judge(self, entry: Entry, item: pytest.Item, result: Result, collided: bool, seconds: float) -> None:
         """Marks a failure whose test is to run once more, behind those that are listed before it."""
         name = entry["item"]
+        was_too_short = self.was_too_short(entry, result)
+        if self.alone.is_first_check(entry):
+            self.alone.note(name, self.is_same or self.is_repaired)
+        if was_too_short:
+            result.update(UNFINISHED, widens=True)
+            return
         if result["outcome"] != "failed":
-            if entry.get("in_order") and not (entry.get("wide") or entry.get("confirms")) and self.sequence.lacks_company(name):
-                result.update(UNFINISHED, widens=True)
             return
         if self.is_repaired:
             if entry.get("catches_up") and self.repairs.may_be_of_others():
@@ -122,6 +146,7 @@ class Checks:
         failure = reordered.signature(item.nodeid, result)
         is_known = failure in self.confirmed
         if (not entry.get("in_order") or entry.get("catches_up")) and not entry.get("settled"):
+            self.was_in_order = not is_known and self.sequence.had_right_tests(name, self.start_s)
             # A new process would repeat less than this one has run.
             if collided or not (entry.get("catches_up") and self.sequence.is_sampled(name)):
                 result.update(self.sequence.doubt(name, is_known, collided, self.start_s))
@@ -143,6 +168,13 @@ class Checks:
         if "doubtful" not in result and not is_known and self.lacks_other_files(name):
             self.journal.keep_unchecked(item.nodeid)
 
+    def was_too_short(self, entry: Entry, result: Result) -> bool:
+        """Whether the result of a check may come from the tests that it has left out."""
+        if self.alone.needs_only_file(entry):
+            return not (self.is_same or self.is_repaired) and self.sequence.lacks_any(entry["item"])
+        is_first = entry.get("in_order") and not (entry.get("wide") or entry.get("confirms"))
+        return bool(is_first) and result["outcome"] != "failed" and self.sequence.lacks_company(entry["item"])
+
     def lacks_other_files(self, name: str) -> bool:
         sequence = self.sequence
         return sequence.only_worker and not (sequence.is_in_order() or sequence.can_repeat_all(name, estimate=True))
@@ -159,9 +191,10 @@ class Checks:
 
     def missing_before(self, entry: Entry) -> list[tuple[str, pytest.Item]]:
         """What is listed before the test and did not run here, but for what has ended its process. How that ends is known already."""
-        if self.context.independent and not (entry.get("whole_group") or entry.get("confirms")):
+        if self.alone.postpones(entry) or (self.context.independent and not (entry.get("whole_group") or entry.get("confirms"))):
             return []
-        missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()), bool(entry.get("wide")))
+        only_file = self.alone.needs_only_file(entry)
+        missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()), bool(entry.get("wide")), only_file)
         return [(each, self.tests[each]) for each in missing if not isinstance(self.tests[each], Stand)]
 
 

@@ -1,6 +1,7 @@
 """From the reports that pytest made of a test to the one result that is sent."""
 
 import os
+from typing import Any
 
 from muster_pytest import limits
 
@@ -122,6 +123,10 @@ def failure(report, result):
     if report.when != "call":
         message = f"error at {report.when}: {message}"
     return ((path, line) if path else None), message
+
+
+def duration_us(reports: list[Any]) -> int:
+    return max(0, int(sum(report.duration for report in reports) * 1_000_000))
 
 
 def first(reports, wanted):

@@ -10,7 +10,7 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import artifacts, bottlenecks, guards, junit, scheduler, timing
+from muster_pytest import artifacts, bottlenecks, contacts, guards, junit, scheduler, timing, usage
 from muster_pytest.ahead import Helpers
 from muster_pytest.drivers import Drivers
 from muster_pytest.listing import Listener, Listing
@@ -349,6 +349,7 @@ class Plugin:
         if self.runner is not None:
             elsewhere.note(call, report)
             timing.note(call, report)
+            contacts.note(call, report, self.runner.used_before)
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_fixture_setup(self, fixturedef):
@@ -372,6 +373,8 @@ class Plugin:
             raised = (yield).excinfo
         if fixturedef.scope == "session":
             runner.setups.add(_monotonic() - began, fixturedef)
+            # Its programs count only if another runner has a copy.
+            runner.used_before = usage.now()
         if copy is not None:
             # A command may have changed the database before this runner was refused.
             copy.end(is_made=raised is None or (runner.databases.refused is not None and copy.has_run_command()))

@@ -8,6 +8,7 @@ import pickle
 import stat
 import sys
 import time
+from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import gathering, journal, stores
@@ -87,6 +88,18 @@ class Repairs:
         with contextlib.suppress(OSError):
             _unlink(self.path(position))
 
+    def kept(self, position: int) -> list[pytest.TestReport]:
+        """Empty if the failure cannot be read. Its check then says why."""
+        try:
+            with _file(self.path(position), "rb") as file:
+                return self.revived(pickle.load(file)[3])
+        except Exception:  # noqa: BLE001 - damaged data can raise anything.
+            return []
+
+    def revived(self, reports: list[dict[str, Any]]) -> list[pytest.TestReport]:
+        # pytest changes the data that it is given.
+        return [self.config.hook.pytest_report_from_serializable(config=self.config, data=data) for data in deepcopy(reports)]
+
     def watch(self, position: int, groups: Sequence[int]) -> None:
         """Call before the check of a test whose failure was kept."""
         states: dict[str, States] = {}
@@ -133,7 +146,7 @@ class Repairs:
             sys.stderr.write(f"muster: this test passes now, but a later test has changed {changed}. So its failure counts.\n")
         elif not self.found:
             return []
-        return [self.config.hook.pytest_report_from_serializable(config=self.config, data=data) for data in reports]
+        return self.revived(reports)
 
     def may_be_of_others(self) -> bool:
         """An earlier test may have written the files at that moment. It would write them again in a new process."""

@@ -1,7 +1,6 @@
 """Executes tests, one after another, as the keeper says."""
 
 import os
-import resource
 import sys
 import threading
 import time
@@ -11,7 +10,7 @@ from collections import deque
 import pytest
 from _pytest.runner import CallInfo
 
-from muster_pytest import capture, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing, wire
+from muster_pytest import capture, contacts, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing, usage, wire
 from muster_pytest.added import Added
 from muster_pytest.attempts import Allure
 from muster_pytest.checks import Checks
@@ -24,16 +23,7 @@ from muster_pytest.setups import Setups
 from muster_pytest.shown import Shown
 from muster_pytest.unrestored import Unrestored
 
-_usage, _self, _children = resource.getrusage, resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN
 _exit, _environ, _monotonic = os._exit, os.environ, time.monotonic
-# The peak is told in KiB, but on macOS in bytes.
-_peak_shift = 10 if sys.platform == "darwin" else 0
-
-
-def usage():
-    """User and system time in seconds of this process and its ended children, and the peak of its memory."""
-    own, others = _usage(_self), _usage(_children)
-    return own.ru_utime + others.ru_utime, own.ru_stime + others.ru_stime, own.ru_maxrss
 
 
 def broken(why):
@@ -71,8 +61,8 @@ class Runner:
         # What `session.testsfailed` is, unless the suite counts failures of its own there.
         self.failed_reports = session.testsfailed
         self.threads = threading.enumerate()
-        # When nothing was in flight last.
-        self.used = usage()
+        # When nothing was in flight last; the same, or after the last setup of a session fixture.
+        self.used = self.used_before = usage.now()
         # Of the test in flight.
         self.token = None
         self.item = None
@@ -227,12 +217,13 @@ class Runner:
             self.ports.start(self.config, self.context.directory, entry.get("timeout_ms", 0))
             self.pools.before_test(entry)
         self.has_others, self.gave_way = bool(entry.get("others")), False
-        if entry.get("in_order") and test is not None:
+        spared = self.checks.spared(entry) if entry.get("in_order") and test is not None else None
+        if spared == []:
             self.run_before(entry, test)
-            self.used = usage()
+            self.used = usage.now()
         self.token = entry["token"]
         self.connection.queue({"type": "start", "token": self.token})
-        self.reports = []
+        self.reports, self.used_before = [], self.used
         self.decision = None
         self.ending = self.undecided = self.attempt_failed = False
         if entry.get("metrics"):
@@ -250,6 +241,8 @@ class Runner:
         self.journal.begin(entry["item"])
         if test is None or isinstance(test, Stand):
             result, text = self.stand_in(entry, test)
+        elif spared:
+            result, text = self.first_failure(entry, test, spared)
         else:
             self.allure.hold()
             result, text = self.execute(entry, test)
@@ -257,12 +250,9 @@ class Runner:
         self.item = None
         self.journal.end()
         size, lost = output.write(entry.get("output"), text)
-        began, ended = self.used, usage()
-        self.used = ended
+        before, self.used = self.used, usage.now()
+        self.used.add_to(result, before)
         result["type"], result["token"] = "result", self.token
-        result["user_us"] = max(0, int((ended[0] - began[0]) * 1_000_000))
-        result["sys_us"] = max(0, int((ended[1] - began[1]) * 1_000_000))
-        result["memory_peak_kib"] = ended[2] >> _peak_shift
         result["output_bytes"] = size
         if self.setups.keep_process():
             result["keep_process"] = True
@@ -292,12 +282,20 @@ class Runner:
         self.stop_if_due(result)
         return result, self.renderer.render([stand.report], "", entry.get("color"))
 
+    def first_failure(self, entry: dict[str, object], item: pytest.Item, reports: list[pytest.TestReport]) -> tuple[dict[str, object], str]:
+        result = outcome.result_of(item, reports, self.places)
+        result["wall_us"] = outcome.duration_us(reports)
+        self.checks.note_spared(entry, item, result)
+        self.stop_if_due(result)
+        self.journal.keep(item, reports)
+        return result, self.renderer.render(reports, "", entry.get("color"))
+
     def execute(self, entry, item):
         if self.gave_way:
             self.leave()
             return {"outcome": "elsewhere"}, ""
-        if self.checks.is_forgotten(entry):
-            return self.checks.reminder(), ""
+        if instead := self.checks.instead(entry):
+            return instead, ""
         note, has_exited = "", False
         if self.checks.sequence.has_torn_down and not self.session._setupstate.stack:
             self.checks.sequence.note_no_fixtures(entry["item"])
@@ -320,6 +318,7 @@ class Runner:
         result = outcome.result_of(item, self.reports, self.places)
         collided = elsewhere.may_have_collided(self.reports) and self.context.slots > 1
         self.checks.is_timed = timing.is_noted(self.reports) and self.context.slots > 1
+        has_contact = contacts.is_noted(self.reports) and self.context.slots > 1
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
             self.leave()
             return {**result, "outcome": "elsewhere"}, ""
@@ -328,7 +327,7 @@ class Runner:
             collided = collided or self.pools.was_limited
         self.checks.note_end(entry, result, _monotonic() - began, self.setups.seconds)
         if not has_exited:
-            self.checks.judge(entry, item, result, collided, _monotonic() - began)
+            self.checks.judge(entry, item, result, collided or has_contact, _monotonic() - began)
         self.checks.record(result, self.reports, _monotonic() - began, collided)
         if note:
             result.update(outcome="failed", message=outcome.first_line(note), phase=result.get("phase") or "call")

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 TEST_BYTES = 12
 # Stays if the test ends its process.
 RUNNING = -1.0
+# Flags of a failure that waits for its check. The last two: only a busy machine is in doubt; the tests before it were the right ones.
+DOUBTED, ONLY_TIMED, IN_ORDER = 1, 2, 4
 
 
 class Scoreboard:

@@ -119,21 +119,25 @@ class Sequence:
         company = self.sample.company_before(self.positions[name])
         return self.is_sampled(name) and not self.ran.issuperset(map(self.names.__getitem__, company))
 
-    def missing_before(self, name: str, other_files: Iterable[str] = (), wide: bool = False) -> list[str]:
-        """The tests to run between the last one and this one."""
-        return self.repeated(self.highest + 1, name, other_files, wide)
+    def lacks_any(self, name: str) -> bool:
+        """Whether the widest check would repeat a test that has not run here."""
+        return not self.ran.issuperset(self.repeated(0, name, wide=True))
 
-    def repeated(self, begin: int, name: str, other_files: Iterable[str] = (), wide: bool = False) -> list[str]:
+    def missing_before(self, name: str, other_files: Iterable[str] = (), wide: bool = False, only_file: bool = False) -> list[str]:
+        """The tests to run between the last one and this one."""
+        return self.repeated(self.highest + 1, name, other_files, wide, only_file)
+
+    def repeated(self, begin: int, name: str, other_files: Iterable[str] = (), wide: bool = False, only_file: bool = False) -> list[str]:
         """The tests from this position on that a check repeats before the named one."""
         end = self.positions[name]
         missing: set[int] = set()
         for file in (file_of(name), *other_files):
             positions = self.files.get(file, [])
             missing.update(positions[bisect_left(positions, begin) : bisect_left(positions, end)])
-        if self.can_repeat_all(name):
+        if not only_file and self.can_repeat_all(name):
             # The others are not part of this run.
             missing.update(filter(self.board.has_ended, range(begin, end)))
-        elif self.is_sampled(name) and len(missing) < end - begin:
+        elif not only_file and self.is_sampled(name) and len(missing) < end - begin:
             chosen = [*self.sample.before(end, {positions[0] for positions in self.files.values()})]
             chosen += self.sample.company_before(end) if wide else ()
             missing.update(position for position in chosen if position >= begin)
@@ -142,6 +146,13 @@ class Sequence:
     def is_in_order(self) -> bool:
         """Whether the last test ran behind all earlier tests, and no others."""
         return self.last == self.highest < len(self.ran) and file_of(self.names[self.last]) not in self.interrupted
+
+    def had_right_tests(self, name: str, start_s: float) -> bool:
+        """Whether a check of the last test would repeat no tests but those that ran before it."""
+        if self.is_in_order():
+            return True
+        has_file = self.last == self.highest and self.has_file_until(self.last)
+        return has_file and not (self.can_repeat_all(name, estimate=True) or self.plan_sample(name, start_s))
 
     def doubt(self, name: str, is_known: bool, collided: bool, start_s: float) -> dict[str, bool]:
         """Fields for the result of the last test, if its failure may come of the order or of a collision with another runner.
@@ -171,6 +182,9 @@ class AnySequence(Sequence):
         return True
 
     def can_repeat_all(self, name: str, estimate: bool = False) -> bool:
+        return False
+
+    def lacks_any(self, name: str) -> bool:
         return False
 
     def doubt(self, name: str, is_known: bool, collided: bool, start_s: float) -> dict[str, bool]:

@@ -101,5 +101,5 @@ class FinishedSession(WholeSession):
         if not reports:
             return {"outcome": "skipped", "message": "pytest_runtestloop did not run this test"}, ""
         result = outcome.result_of(item, reports, self.places)
-        result["wall_us"] = max(0, int(sum(report.duration for report in reports) * 1_000_000))
+        result["wall_us"] = outcome.duration_us(reports)
         return result, self.renderer.render(reports, "", entry.get("color"))
