@@ -1,11 +1,14 @@
 """From the reports that pytest made of a test to the one result that is sent."""
 
 import os
+import re
 from typing import Any
 
 from muster_pytest import limits
 
 _isabs, _join, _normpath = os.path.isabs, os.path.join, os.path.normpath
+# Notebooks and some libraries put colours into their errors.
+COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 
 
 class Places:
@@ -118,7 +121,7 @@ def judge(item, reports, places, result):
 
 def failure(report, result):
     path, line, message = crash(report)
-    message = first_line(message)
+    message = first_line(COLOUR.sub("", message))
     result["phase"] = report.when
     if report.when != "call":
         message = f"error at {report.when}: {message}"

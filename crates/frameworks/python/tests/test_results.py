@@ -20,6 +20,11 @@ def test_a_failing_test_says_where_and_why_in_pytests_words(ran):
     assert ">       assert x == 2" in output and "test_a.py:3: AssertionError" in output
 
 
+def test_a_message_has_no_colours(ran):
+    runner = ran(test_a=r"def test_0(): raise ValueError('\x1b[0;31mno\x1b[39m table')")
+    assert runner.results["test_a.py::test_0"]["message"] == "ValueError: no table"
+
+
 def test_errors_of_setup_and_teardown_are_told_from_failures(ran):
     runner = ran(
         test_a="""
