@@ -59,6 +59,10 @@ run: tests may have changed either.
     whole.py        executes all tests in the process that has loaded them
     checks.py       which failures are checked
     timing.py       ... such as those that may come from a busy machine
+    contacts.py     ... or from a program or a compiled library
+    overwrites.py   ... or from files that another runner changes
+    named_places.py ... also in /tmp and at home
+    alone.py        ... and how their checks are kept short
     repairs.py      ... and which count although the check has passed
     inputs.py       ... because a later test has changed a file
     tree.py         ... and the files that are searched for that
@@ -85,6 +89,7 @@ run: tests may have changed either.
     openblas.py     ... such as that of numpy
     outcome.py      from pytest's reports to one result
     stand_in.py     ... and results without a test
+    usage.py        ... and the time and memory in it
     output.py       what a person should read of a test
     shown.py        ... even if it has passed
     ci_lines.py     ... and what a CI server should read
