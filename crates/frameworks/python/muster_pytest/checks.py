@@ -99,7 +99,7 @@ class Checks:
             self.repairs.watch(self.sequence.last, self.sequence.board.groups)
 
     def reports_that_count(self, item: pytest.Item, reports: list[pytest.TestReport]) -> list[pytest.TestReport]:
-        self.is_same = bool(self.repairs.reports) and place_of(self.repairs.revived(self.repairs.reports)) == place_of(reports)
+        self.is_same = bool(self.repairs.reports) and place_of(self.repairs.reports) == place_of(reports)
         first = self.repairs.first_failure(item, has_failed=any(report.failed for report in reports))
         self.is_repaired = bool(first)
         return first or reports

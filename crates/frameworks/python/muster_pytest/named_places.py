@@ -32,8 +32,6 @@ class NamedPlaces:
 
     def __init__(self, project: str, own: str) -> None:
         self.project, self.own = project, own
-        # A test may have deleted one just now, so none is forgotten.
-        self.found: set[str] = set()
 
     @cached_property
     def names(self) -> set[str]:
@@ -47,13 +45,14 @@ class NamedPlaces:
         return {name.decode() for name in names} - tree.IGNORED - {".coverage"}
 
     def search(self) -> set[str]:
-        """In the project, only hidden names: the others are watched anyway."""
+        """Takes only hidden names in the project, whose others are watched anyway, and at home, whose others are the user's."""
+        found: set[str] = set()
         common = common_folders()
         inner = (*common, self.project, self.own)
         for folder in common | {self.project}:
             with contextlib.suppress(OSError), _scan(folder) as entries:
                 for entry in islice(entries, limits.NAMED_ENTRIES_MAX):
-                    is_named = entry.name in self.names and (folder != self.project or entry.name.startswith("."))
+                    is_named = entry.name in self.names and (entry.name.startswith(".") or folder not in (self.project, _environ.get("HOME")))
                     if is_named and not any(f"{each}/".startswith(f"{entry.path}/") for each in inner):
-                        self.found.add(entry.path)
-        return self.found
+                        found.add(entry.path)
+        return found

@@ -111,7 +111,8 @@ class Overwrites:
         began = _clock(_now)
         if began >= self.search_ns:
             named = self.named.search()
-            self.written = changed_folders([self.project, *sorted(named)], self.started_ns) | named
+            self.written = {path for path in named if last_change(path) >= self.started_ns}
+            self.written.update(*(changed_folders(roots, self.started_ns) for roots in ([self.project], sorted(named))))
             self.search_ns = began + (_clock(_now) - began) * limits.OVERWRITE_SEARCH_PAUSES
         return self.written
 

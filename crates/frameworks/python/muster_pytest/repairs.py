@@ -8,7 +8,6 @@ import pickle
 import stat
 import sys
 import time
-from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import gathering, journal, stores
@@ -62,7 +61,7 @@ class Repairs:
         self.inputs = Inputs(config)
         self.has_hook = self.has_child = False
         # Of the failed attempt, while its test is checked.
-        self.reports: list[dict[str, Any]] = []
+        self.reports: list[pytest.TestReport] = []
         self.began = self.ended = 0.0
         self.collided = False
         # Why the pass of the check cannot be trusted.
@@ -97,15 +96,15 @@ class Repairs:
             return []
 
     def revived(self, reports: list[dict[str, Any]]) -> list[pytest.TestReport]:
-        # pytest changes the data that it is given.
-        return [self.config.hook.pytest_report_from_serializable(config=self.config, data=data) for data in deepcopy(reports)]
+        return [self.config.hook.pytest_report_from_serializable(config=self.config, data=data) for data in reports]
 
     def watch(self, position: int, groups: Sequence[int]) -> None:
         """Call before the check of a test whose failure was kept."""
         states: dict[str, States] = {}
         try:
             with _file(self.path(position), "rb") as file:
-                self.began, self.ended, self.collided, self.reports, states = pickle.load(file)
+                self.began, self.ended, self.collided, reports, states = pickle.load(file)
+            self.reports = self.revived(reports)
         except Exception as error:  # noqa: BLE001 - damaged data can raise anything.
             self.problem = f"it failed before its check, and muster cannot read that failure: {error}"
         # First, because it reads files, which must not count as the test's.
@@ -146,7 +145,7 @@ class Repairs:
             sys.stderr.write(f"muster: this test passes now, but a later test has changed {changed}. So its failure counts.\n")
         elif not self.found:
             return []
-        return self.revived(reports)
+        return reports
 
     def may_be_of_others(self) -> bool:
         """An earlier test may have written the files at that moment. It would write them again in a new process."""
