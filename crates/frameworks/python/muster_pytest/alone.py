@@ -6,9 +6,9 @@ Most such failures are true. So the check first repeats only the test's file, an
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from muster_pytest import limits, outcome
+from muster_pytest import limits, outcome, reordered
 from muster_pytest.scoreboard import IN_ORDER
 from muster_pytest.sequence import file_of
 
@@ -18,9 +18,16 @@ if TYPE_CHECKING:
     from muster_pytest.sequence import Sequence
 
 
-def place_of(reports: list[pytest.TestReport]) -> tuple[object, ...]:
-    """Where a test has failed. Messages often have random parts."""
-    return next(((report.when, *outcome.crash(report)[:2]) for report in reports if report.failed), ())
+class Failure(NamedTuple):
+    place: tuple[object, ...]
+    message: str
+
+
+def failure_in(reports: list[pytest.TestReport]) -> Failure | None:
+    for report in (report for report in reports if report.failed):
+        path, line, message = outcome.crash(report)
+        return Failure((report.when, path, line), reordered.ADDRESS.sub("", outcome.first_line(message)))
+    return None
 
 
 class Alone:
@@ -51,7 +58,9 @@ class Alone:
         """After one collision, more are likely. Each pass would need the earlier files anyway."""
         return self.is_refuted and self.needs_only_file(entry) and self.sequence.lacks_any(entry["item"])
 
-    def note(self, name: str, is_same: bool) -> None:
+    def note(self, name: str, before: Failure | None, now: Failure | None) -> None:
+        """Goes by the place, because messages often have random parts."""
+        is_same = before is not None and now is not None and before.place == now.place
         self.repeated += is_same
         self.is_refuted |= not is_same
         self.files.add(file_of(name))

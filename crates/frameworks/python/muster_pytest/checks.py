@@ -8,7 +8,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import journal, limits, reordered
-from muster_pytest.alone import Alone, place_of
+from muster_pytest.alone import Alone, Failure, failure_in
 from muster_pytest.bottlenecks import Times
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
@@ -45,8 +45,10 @@ class Checks:
         # The failure of the last test may come from a busy machine; and there is no other reason for its check.
         self.is_timed = self.is_only_timed = False
         self.alone = Alone(self.sequence)
-        # Of the last test: it has failed behind the right tests; it has failed where it did before its check.
-        self.was_in_order = self.is_same = False
+        # The last test has failed behind the right tests.
+        self.was_in_order = False
+        # Its failure before its check, and the one that counts now.
+        self.failures: tuple[Failure | None, Failure | None] = None, None
 
     def begin(self, entry: Entry) -> None:
         """Call before the first test. The directory of its output belongs to the run."""
@@ -99,9 +101,9 @@ class Checks:
             self.repairs.watch(self.sequence.last, self.sequence.board.groups)
 
     def reports_that_count(self, item: pytest.Item, reports: list[pytest.TestReport]) -> list[pytest.TestReport]:
-        self.is_same = bool(self.repairs.reports) and place_of(self.repairs.reports) == place_of(reports)
+        before = failure_in(self.repairs.reports)
         first = self.repairs.first_failure(item, has_failed=any(report.failed for report in reports))
-        self.is_repaired = bool(first)
+        self.is_repaired, self.failures = bool(first), (before, before and failure_in(first or reports))
         return first or reports
 
     def record(self, result: Result, reports: list[pytest.TestReport], seconds: float, collided: bool) -> None:
@@ -133,7 +135,7 @@ class Checks:
         name = entry["item"]
         was_too_short = self.was_too_short(entry, result)
         if self.alone.is_first_check(entry):
-            self.alone.note(name, self.is_same or self.is_repaired)
+            self.alone.note(name, *self.failures)
         if was_too_short:
             result.update(UNFINISHED, widens=True)
             return
@@ -146,7 +148,9 @@ class Checks:
         failure = reordered.signature(item.nodeid, result)
         is_known = failure in self.confirmed
         if (not entry.get("in_order") or entry.get("catches_up")) and not entry.get("settled"):
-            self.was_in_order = not is_known and self.sequence.had_right_tests(name, self.start_s)
+            # Only earlier tests can restore the files that later ones change.
+            is_at_risk = self.repairs.inputs.at_risk(self.sequence.last)
+            self.was_in_order = not (is_known or is_at_risk) and self.sequence.had_right_tests(name, self.start_s)
             # A new process would repeat less than this one has run.
             if collided or not (entry.get("catches_up") and self.sequence.is_sampled(name)):
                 result.update(self.sequence.doubt(name, is_known, collided, self.start_s))
@@ -158,7 +162,7 @@ class Checks:
             if self.is_timed and not (is_known or result.get("collided")) and self.sequence.board.doubts() < limits.TIMED_DOUBTS_MAX:
                 self.is_only_timed = not ("doubtful" in result or entry.get("in_order"))
                 result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
-            if "doubtful" in result and self.repairs.inputs.at_risk(self.sequence.last):
+            if "doubtful" in result and is_at_risk:
                 # Later tests must not change its files during the check.
                 result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
             if "doubtful" in result and self.context.failures_max:
@@ -171,7 +175,8 @@ class Checks:
     def was_too_short(self, entry: Entry, result: Result) -> bool:
         """Whether the result of a check may come from the tests that it has left out."""
         if self.alone.needs_only_file(entry):
-            return not (self.is_same or self.is_repaired) and self.sequence.lacks_any(entry["item"])
+            before, now = self.failures
+            return (before is None or before != now) and self.sequence.lacks_any(entry["item"])
         is_first = entry.get("in_order") and not (entry.get("wide") or entry.get("confirms"))
         return bool(is_first) and result["outcome"] != "failed" and self.sequence.lacks_company(entry["item"])
 

@@ -217,8 +217,9 @@ class Runner:
             self.ports.start(self.config, self.context.directory, entry.get("timeout_ms", 0))
             self.pools.before_test(entry)
         self.has_others, self.gave_way = bool(entry.get("others")), False
-        spared = self.checks.spared(entry) if entry.get("in_order") and test is not None else None
-        if spared == []:
+        is_check = entry.get("in_order") and test is not None
+        spared = is_check and self.checks.spared(entry)
+        if is_check and not spared:
             self.run_before(entry, test)
             self.used = usage.now()
         self.token = entry["token"]

@@ -77,6 +77,7 @@ def test_same_failure_behind_its_file_is_final(shop, keeper):
         ("assert not shop.GOODS", "failed"),
         ("assert 'BESIDE' not in os.environ", "passed"),
         ("assert shop.GOODS\n    assert 'BESIDE' not in os.environ", "passed"),
+        ("assert len(shop.GOODS) + len(os.getenv('BESIDE', '')) == 1", "passed"),
     ],
 )
 def test_another_result_needs_the_earlier_files(shop, keeper, body, outcome):
