@@ -125,4 +125,4 @@ def test_after_many_true_failures_one_of_each_file_is_checked(suite, keeper, tmp
     assert [(result["outcome"], f"missing {n}" in result["message"], "doubtful" in result) for n, result in enumerate(results[:25])] == [
         ("failed", True, False)
     ] * 25
-    assert ("passed" if results[-1].get("widens") else results[-1]["outcome"]) == last
+    assert (results[-1]["outcome"], "doubtful" in results[-1]) == (last, False)
