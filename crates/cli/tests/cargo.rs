@@ -270,6 +270,17 @@ fn tests_of_a_program_share_a_process() {
 }
 
 #[test]
+fn crash_of_listed_tests_in_company_fails() {
+    let project = Project::new("one-process");
+    let code = "static RUN: std::sync::Once = std::sync::Once::new();
+        fn once() -> Result<(), String> { if RUN.is_completed() { std::process::abort() } RUN.call_once(|| ()); Ok(()) }
+        fn main() { libtest_mimic::run(&[(\"a\", once), (\"b\", once), (\"c\", once)]) }";
+    project.sandbox.write("tests/listed.rs", code);
+    let done = project.run(&["--slots", "2", "--", "--test", "listed"]).exits(1);
+    done.says("3 selected = 2 passed + 1 failed").says("alone, each of them passes");
+}
+
+#[test]
 fn many_tests_use_one_process() {
     let project = Project::new("one-process");
     let test = |number| format!("#[test] fn t{number}() {{ note() }}\n");

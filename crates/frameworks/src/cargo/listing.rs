@@ -1,8 +1,13 @@
 //! Asks test programs for the list of their tests.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::panic::resume_unwind;
 use std::path::Path;
 use std::process::Command;
+use std::thread;
+
+use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::CargoError;
 use super::capture::Start;
@@ -10,6 +15,9 @@ use super::harness_words::split_options;
 use super::manifest::Harness;
 use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
 use crate::process::{self, Answer};
+
+/// Byte that ends a list in a pipe. No UTF-8 text contains it.
+const END: u8 = 0xff;
 
 /// Program that is asked for its tests.
 pub(super) struct ListCommand<'a> {
@@ -33,8 +41,8 @@ pub(super) fn list_all(asked: &[ListCommand<'_>], dir: &Path) -> Result<Vec<Opti
 }
 
 fn list(asked: &ListCommand<'_>, log: &Path) -> Result<Option<Vec<String>>, CargoError> {
-    let answer = ask(asked, &asked.args, Some(log))?;
     if asked.harness == Harness::Standard {
+        let answer = ask(asked, &asked.args, Some(log))?;
         // The log contains only the list, without other output of the program. A harness without a log refuses the
         // option.
         let takes_log = answer.status.success();
@@ -45,17 +53,46 @@ fn list(asked: &ListCommand<'_>, log: &Path) -> Result<Option<Vec<String>>, Carg
         let ignores_options = takes_log && tests.is_empty() && !log.exists();
         return Ok(Some(tests).filter(|_| !ignores_options));
     }
-    let listed = |answer: &Answer| {
-        let logged = fs::read_to_string(log).unwrap_or_default();
-        if logged.is_empty() { tests_in(&String::from_utf8_lossy(&answer.stdout)) } else { tests_in(&logged) }
+    let fail = |source| CargoError::Io { path: log.to_owned(), source };
+    mknodat(CWD, log, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).map_err(|error| fail(error.into()))?;
+    let listed = |args: &[String]| -> Result<Vec<String>, CargoError> {
+        let (answer, logged) = reading(log, || ask(asked, args, Some(log))).map_err(fail)?;
+        let answer = answer?;
+        let text = String::from_utf8_lossy(if logged.is_empty() { &answer.stdout } else { &logged });
+        Ok(if answer.status.success() { tests_in(&text) } else { Vec::new() })
     };
-    let tests = if answer.status.success() { listed(&answer) } else { Vec::new() };
+    let tests = listed(&asked.args)?;
     if !tests.is_empty() || asked.args.is_empty() {
         return Ok(Some(tests).filter(|tests| !tests.is_empty()));
     }
     // The program may have tests of which none was selected.
-    let all = ask(asked, &[], Some(log))?;
-    Ok(if all.status.success() && !listed(&all).is_empty() { Some(Vec::new()) } else { None })
+    Ok((!listed(&[])?.is_empty()).then(Vec::new))
+}
+
+/// Calls `work`, and also returns what was written to a named pipe meanwhile. A program may call its harness several
+/// times, and each call would empty an ordinary file.
+fn reading<T>(pipe: &Path, work: impl FnOnce() -> T) -> io::Result<(T, Vec<u8>)> {
+    // Opened for both directions, so that neither side waits for the other to open it.
+    let own_end = File::options().read(true).write(true).open(pipe)?;
+    let from = File::open(pipe)?;
+    thread::scope(|scope| {
+        let reader = scope.spawn(move || {
+            let mut bytes = Vec::new();
+            let mut from = BufReader::new(from);
+            from.by_ref().take(LIST_BYTES_MAX).read_until(END, &mut bytes)?;
+            if bytes.pop() == Some(END) {
+                return Ok(bytes);
+            }
+            from.skip_until(END)?;
+            Err(io::Error::other(format!("the list of tests has more than {LIST_BYTES_MAX} bytes")))
+        });
+        let done = work();
+        // A process that the program has left running may keep the pipe open.
+        let told = (&own_end).write_all(&[END]);
+        drop(own_end);
+        let bytes = reader.join().unwrap_or_else(|panic| resume_unwind(panic))?;
+        told.map(|()| (done, bytes))
+    })
 }
 
 fn ask(asked: &ListCommand<'_>, args: &[String], log: Option<&Path>) -> Result<Answer, CargoError> {
@@ -138,6 +175,13 @@ mod tests {
         let error =
             asked("echo no such option >&2; exit 2", &[], Harness::Standard).expect_err("it failed").to_string();
         assert!(error.contains("no such option") && error.contains("exit status: 2"), "{error}");
+    }
+
+    #[test]
+    fn each_call_of_a_harness_adds_to_the_list() {
+        let script = "for word; do log=$word; done; seq 20000 | sed 's/$/: test/' >\"$log\"; echo 'b: test' >\"$log\"";
+        let tests = asked(script, &[], Harness::Listing).expect("it lists").expect("tests");
+        assert_eq!((tests.len(), tests[0].as_str(), tests[20_000].as_str()), (20_001, "1", "b"));
     }
 
     #[test]

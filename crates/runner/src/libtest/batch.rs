@@ -12,8 +12,8 @@ use rustix::event::{PollFd, PollFlags, poll};
 
 use super::call::{Call, Scope};
 use super::flight::{Flight, Since};
-use super::log::{Entry, Log, Word};
-use super::results::{add_output, bytes_of, ended_with, failure, how, said, spoilt};
+use super::log::{Entry, Log};
+use super::results::{add_output, bytes_of, ended_with, failure, how, said, spoilt, suspect};
 use super::sections::{self, Wanted};
 use super::{Over, alone, not_here, plain};
 use crate::child::{End, Process};
@@ -135,11 +135,7 @@ impl<'a> BatchProcess<'a> {
         self.begin(runner, &item)?;
         let since = self.flight.end(&entry.name);
         let wall_us = u64::try_from(since.at.elapsed().as_micros()).ok();
-        let outcome = match entry.word {
-            Word::Ok => Outcome::Passed,
-            Word::Ignored => Outcome::Skipped,
-            Word::Failed => Outcome::Failed,
-        };
+        let outcome = entry.word.outcome();
         let (token, failed) = (item.token, outcome == Outcome::Failed);
         if failed || (outcome == Outcome::Passed && self.call.shows_output) {
             // The result is reported now, in case the process dies. The output follows when all tests are over.
@@ -184,6 +180,10 @@ impl<'a> BatchProcess<'a> {
             self.last.take().map_or(Ok(()), |last| runner.ended(last))?;
             return Ok(Over::Refused);
         }
+        if end.code == Some(0) && self.waiting.is_empty() && ends_well(&tail) {
+            // These entries came from children that tests have started with their own arguments.
+            self.ended.iter_mut().for_each(|ended| ended.failed = false);
+        }
         self.tell_ended(runner, end, from, until)?;
         if end.signal > 0 && runner.is_told()? {
             // The keeper has killed the process and knows the reason.
@@ -223,19 +223,13 @@ impl<'a> BatchProcess<'a> {
     /// Reports the tests that were in flight when the process died. With several of them, the cause is unknown. If no
     /// test had begun yet, all tests of the program have the same fault.
     fn several_in_flight(&mut self, runner: &mut Runner, end: End, none_began: bool) -> io::Result<()> {
-        let running: Vec<String> = self.flight.running().cloned().collect();
-        let (names, outcome, message) = if none_began {
-            let message = format!("its program ended with {} before it ran a test", how(end));
-            (self.waiting.keys().cloned().collect(), Outcome::Crashed, message)
-        } else {
-            let message = format!("it was running with other tests when their process ended with {}", how(end));
-            (running, Outcome::Suspect, message)
-        };
+        let names: Vec<String> =
+            if none_began { self.waiting.keys().cloned().collect() } else { self.flight.running().cloned().collect() };
         for item in names.iter().filter_map(|name| self.waiting.remove(name)).collect::<Vec<_>>() {
             self.begin(runner, &item)?;
-            let result = TestResult { token: item.token, outcome, message: message.clone(), ..Default::default() };
-            let crash = if end.is_own() { how(end) } else { String::new() };
-            runner.ended(if none_began { ended_with(result, end) } else { TestResult { crash, ..result } })?;
+            let message = format!("its program ended with {} before it ran a test", how(end));
+            let result = TestResult { token: item.token, outcome: Outcome::Crashed, message, ..Default::default() };
+            runner.ended(if none_began { ended_with(result, end) } else { suspect(result, end) })?;
         }
         Ok(())
     }
@@ -395,6 +389,15 @@ pub(super) fn wait(runner: &Runner, process: &Process, log: &Log) -> io::Result<
 fn behind_mark(printed: &[u8], name: &str) -> Option<usize> {
     let marks = [format!("test {name} ... "), format!("test {name} - should panic ... ")];
     marks.iter().filter_map(|mark| Some(last(printed, mark.as_bytes())? + mark.len())).max()
+}
+
+/// Returns true if the last line is the harness's report that no test has failed.
+fn ends_well(printed: &[u8]) -> bool {
+    printed
+        .trim_ascii_end()
+        .rsplit(|byte| *byte == b'\n')
+        .next()
+        .is_some_and(|line| line.starts_with(b"test result: ok."))
 }
 
 fn holds(bytes: &[u8], text: &str) -> bool {

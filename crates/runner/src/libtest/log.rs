@@ -7,6 +7,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 
+use muster_frameworks::runner_protocol::Outcome;
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
 use rustix::io::{Errno, read};
 
@@ -26,6 +27,16 @@ pub(super) enum Word {
     Ok,
     Failed,
     Ignored,
+}
+
+impl Word {
+    pub(super) fn outcome(self) -> Outcome {
+        match self {
+            Self::Ok => Outcome::Passed,
+            Self::Failed => Outcome::Failed,
+            Self::Ignored => Outcome::Skipped,
+        }
+    }
 }
 
 /// The pipe.
@@ -94,7 +105,7 @@ impl Log {
         while let Some(length) = self.unread[from..].iter().position(|byte| *byte == b'\n') {
             let end = from + length;
             let entry = parse(&self.unread[..end], pending);
-            if entry.is_some() || end > LOG_ENTRY_BYTES_MAX {
+            if entry.is_some() || end > LOG_ENTRY_BYTES_MAX || is_whole(&self.unread[..end]) {
                 self.unread.drain(..=end);
                 if entry.is_some() {
                     return entry;
@@ -129,6 +140,11 @@ fn parse(bytes: &[u8], pending: &BTreeSet<String>) -> Option<Entry> {
         _ => Word::Failed,
     };
     Some(Entry { name: name.to_owned(), word, why: why.trim().to_owned() })
+}
+
+/// Returns true for an entry without a reason. It has one line, whichever test it is about.
+fn is_whole(bytes: &[u8]) -> bool {
+    ["ok ", "failed ", "ignored "].iter().any(|word| bytes.starts_with(word.as_bytes()))
 }
 
 /// Removes the end ` <0.001s>` that `--report-time` adds.
@@ -183,6 +199,11 @@ mod tests {
     fn reported_times_are_no_part_of_names() {
         let read = entries("ok a::b <0.001s>\nfailed (time limit exceeded) d <12.500s>\n");
         assert_eq!(read, [("a::b".into(), Word::Ok, String::new()), ("d".into(), Word::Failed, String::new())]);
+    }
+
+    #[test]
+    fn entry_of_a_child_does_not_spoil_the_next() {
+        assert_eq!(entries("ok x\nfailed y\nok d\n"), [("d".into(), Word::Ok, String::new())]);
     }
 
     #[test]

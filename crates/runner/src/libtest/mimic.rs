@@ -1,6 +1,6 @@
 //! Runs programs with libtest-mimic, a harness for tests that are created while their program runs. All tests of a
-//! program run in one process, as under `cargo test`. The harness writes JSON to a log, with a line for each test that
-//! has ended, and captures no output.
+//! program run in one process, as under `cargo test`. The harness writes its report to a log ([`MimicLog`]), and
+//! captures no output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -8,28 +8,15 @@ use std::time::Instant;
 
 use muster_frameworks::cargo::harness_words::Words;
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
-use serde::Deserialize;
 
 use super::batch::wait;
 use super::flight::{Flight, Since};
-use super::log::Log;
+use super::log::{Log, Word};
+use super::mimic_log::{Event, MimicLog, plain_name, without_kind};
 use super::not_here;
-use super::results::{add_output, bytes_of, ended_with, how, spoilt};
+use super::results::{add_output, bytes_of, ended_with, spoilt, suspect};
 use crate::child::{End, Process};
 use crate::runner::Runner;
-
-/// Line of the log.
-#[derive(Deserialize)]
-struct Line {
-    #[serde(rename = "type")]
-    kind: String,
-    event: String,
-    #[serde(default)]
-    name: String,
-    /// Reason of the failure.
-    #[serde(default)]
-    stdout: String,
-}
 
 /// A process and its tests.
 struct BatchProcess<'a> {
@@ -38,10 +25,14 @@ struct BatchProcess<'a> {
     begun: &'a mut BTreeSet<u64>,
     flight: Flight,
     printed_bytes: u64,
-    failures: usize,
+    /// Failed tests, by their names without kinds. They are held until the process ends, because reasons come last.
+    failed: Vec<(String, Item, TestResult)>,
+    reasons: BTreeMap<String, String>,
+    /// Tests that have ended under names that the list lacks.
+    renamed: Vec<(String, Word, String)>,
     /// Result of the very last test. It is held because a later failure of the program may still change it.
     last: Option<TestResult>,
-    /// `is_heard`: the harness has reported its start. `is_over`: it has reported its end.
+    /// `is_heard`: the harness has reported a test. `is_over`: it has reported its end.
     is_heard: bool,
     is_over: bool,
 }
@@ -54,16 +45,15 @@ pub(super) fn execute(
     begun: &mut BTreeSet<u64>,
     items: Vec<Item>,
 ) -> io::Result<Vec<Item>> {
-    let order: Vec<String> = items.iter().map(|item| logged(item.name()).to_owned()).collect();
+    let order: Vec<String> = items.iter().map(|item| plain_name(item.name())).collect();
     if order.iter().collect::<BTreeSet<_>>().len() < order.len() {
-        // Tests of two kinds may have the same name, and the log does not contain the kind.
+        // Their results could not be told apart.
         return Ok(items);
     }
     let words = Words::read(&program.args);
     let threads = words.threads.as_ref().and_then(|threads| threads.parse().ok()).unwrap_or(runner.slots);
     log.clear()?;
-    let path = log.path().to_string_lossy().into_owned();
-    let own = ["--format=json".to_owned(), format!("--logfile={path}"), format!("--test-threads={threads}")];
+    let own = [format!("--logfile={}", log.path().display()), format!("--test-threads={threads}")];
     let args = words.selecting.iter().chain(&words.others).chain(&own).chain(&words.last);
     let args: Vec<&str> = args.map(String::as_str).collect();
     let printed_bytes = runner.printed.bytes()?;
@@ -72,48 +62,56 @@ pub(super) fn execute(
         // Each test then runs alone and reports the error itself.
         return Ok(items);
     };
-    let since = Since { at: Instant::now(), printed_bytes };
-    let flight = Flight::new(order.iter().cloned(), threads, since);
-    let waiting = order.into_iter().zip(items).collect();
-    let (failures, last, is_heard, is_over) = (0, None, false, false);
-    let mut course = BatchProcess { waiting, begun, flight, printed_bytes, failures, last, is_heard, is_over };
+    let mut course = BatchProcess {
+        flight: Flight::new(order.iter().cloned(), threads, Since { at: Instant::now(), printed_bytes }),
+        waiting: order.into_iter().zip(items).collect(),
+        begun,
+        printed_bytes,
+        failed: Vec::new(),
+        reasons: BTreeMap::new(),
+        renamed: Vec::new(),
+        last: None,
+        is_heard: false,
+        is_over: false,
+    };
+    let mut reader = MimicLog::default();
     loop {
         runner.flush()?;
         let ended = wait(runner, &process, log)?;
         log.receive()?;
         while let Some(line) = log.line() {
-            course.line(runner, &line)?;
+            reader
+                .read(&String::from_utf8_lossy(&line))
+                .into_iter()
+                .try_for_each(|event| course.event(runner, event))?;
         }
         if ended {
             break;
         }
     }
+    reader.end().map_or(Ok(()), |event| course.event(runner, event))?;
     let end = process.wait()?;
     course.over(runner, program, end)
 }
 
-/// Returns the name without its kind, which precedes it in brackets.
-fn logged(name: &str) -> &str {
-    name.strip_prefix('[').and_then(|name| name.split_once("] ")).map_or(name, |(_, name)| name)
-}
-
 impl BatchProcess<'_> {
-    fn line(&mut self, runner: &mut Runner, line: &[u8]) -> io::Result<()> {
-        // A line that is not JSON does not come from the harness.
-        let Ok(line) = serde_json::from_slice::<Line>(line) else { return Ok(()) };
-        match (line.kind.as_str(), line.event.as_str()) {
-            ("suite", "started") => {
+    fn event(&mut self, runner: &mut Runner, event: Event) -> io::Result<()> {
+        match event {
+            Event::Began => {
+                self.is_over = false;
+                return self.begin_more(runner);
+            }
+            Event::Ended { name, word, why } => {
                 self.is_heard = true;
-                self.begin_more(runner)
+                match self.waiting.remove(&name) {
+                    Some(item) => return self.test_ended(runner, item, &name, word, why),
+                    None => self.renamed.push((name, word, why)),
+                }
             }
-            ("suite", _) => {
-                self.is_over = true;
-                Ok(())
-            }
-            ("test", "started") => Ok(()),
-            ("test", event) => self.test_ended(runner, &line, event),
-            _ => Ok(()),
+            Event::Reason { name, why } => drop(self.reasons.insert(name, why)),
+            Event::Over => self.is_over = true,
         }
+        Ok(())
     }
 
     fn begin(&mut self, runner: &mut Runner, token: u64) -> io::Result<()> {
@@ -130,79 +128,129 @@ impl BatchProcess<'_> {
         Ok(())
     }
 
-    fn test_ended(&mut self, runner: &mut Runner, line: &Line, event: &str) -> io::Result<()> {
-        let Some(item) = self.waiting.remove(&line.name) else { return Ok(()) };
+    /// `name` is the one in the log.
+    fn test_ended(&mut self, runner: &mut Runner, item: Item, name: &str, word: Word, why: String) -> io::Result<()> {
         self.begin(runner, item.token)?;
-        let since = self.flight.end(&line.name);
+        let since = self.flight.end(&plain_name(item.name()));
         let wall_us = u64::try_from(since.at.elapsed().as_micros()).ok();
-        let outcome = match event {
-            "ok" => Outcome::Passed,
-            "ignored" => Outcome::Skipped,
-            _ => Outcome::Failed,
-        };
-        let mut result = TestResult { token: item.token, outcome, wall_us, ..Default::default() };
+        let outcome = word.outcome();
+        let result = TestResult { token: item.token, outcome, message: why, wall_us, ..Default::default() };
         if outcome == Outcome::Failed {
-            self.failures += 1;
-            let why = why(&line.stdout);
-            let printed = runner.printed.last_since(since.printed_bytes)?;
-            add_output(&item, &[printed.as_slice(), why.as_bytes(), b"\n"].concat())?;
-            result.message = why.lines().collect::<Vec<_>>().join(" ");
-            (result.phase, result.output_bytes) = ("call".to_owned(), bytes_of(&item));
+            add_output(&item, &runner.printed.last_since(since.printed_bytes)?)?;
+            runner.ended(TestResult { more: true, ..result.clone() })?;
+            self.failed.push((without_kind(name).to_owned(), item, result));
+        } else if self.waiting.is_empty() {
+            self.last = Some(result);
+        } else {
+            runner.ended(result)?;
         }
         runner.printed.account(self.flight.printed_before().unwrap_or(self.printed_bytes));
-        if self.waiting.is_empty() {
-            self.last = Some(result);
-            return Ok(());
-        }
-        runner.ended(result)?;
         self.begin_more(runner)
     }
 
+    /// Gives the missing tests the results of those with new names, such as names with a seed or a temporary path.
+    fn match_renamed(&mut self, runner: &mut Runner) -> io::Result<()> {
+        if !self.is_over || self.renamed.len() != self.waiting.len() {
+            return Ok(());
+        }
+        self.renamed.sort_by(|one, other| one.0.cmp(&other.0));
+        for (name, word, why) in std::mem::take(&mut self.renamed) {
+            let Some((_, item)) = self.waiting.pop_first() else { break };
+            if word == Word::Failed {
+                add_output(&item, format!("muster: when this test ran, its name was {name}\n").as_bytes())?;
+            }
+            self.test_ended(runner, item, &name, word, why)?;
+        }
+        Ok(())
+    }
+
+    /// Reports the failed tests with their reasons.
+    fn tell_failed(&mut self, runner: &mut Runner) -> io::Result<()> {
+        for (name, item, result) in std::mem::take(&mut self.failed) {
+            let why = self.reasons.get(&name).filter(|why| !why.is_empty()).map_or("failed", String::as_str);
+            add_output(&item, format!("{why}\n").as_bytes())?;
+            let message = why.lines().collect::<Vec<_>>().join(" ");
+            runner.ended(TestResult { message, phase: "call".to_owned(), output_bytes: bytes_of(&item), ..result })?;
+        }
+        Ok(())
+    }
+
     fn over(mut self, runner: &mut Runner, program: &Program, end: End) -> io::Result<Vec<Item>> {
+        self.match_renamed(runner)?;
         let until = runner.printed.bytes()?;
         runner.printed.account(until);
+        let has_failed = !self.failed.is_empty();
+        self.tell_failed(runner)?;
         if let Some(last) = self.last.take() {
-            let is_spoilt = self.failures == 0 && end.code != Some(0);
-            runner.ended(if is_spoilt { spoilt(last, end) } else { last })?;
-        } else if !self.is_heard {
-            // This harness does not write such a log.
-            return Ok(self.waiting.into_values().collect());
-        } else if self.is_over {
+            runner.ended(if !has_failed && end.code != Some(0) { spoilt(last, end) } else { last })?;
+        } else if !self.is_over {
+            let running = self.flight.running().cloned().collect();
+            self.blame(runner, running, end)?;
+        } else if !has_failed && end.code != Some(0) {
+            let rest = self.waiting.keys().cloned().collect();
+            self.blame(runner, rest, end)?;
+        } else if !has_failed && self.is_heard {
             for (name, item) in std::mem::take(&mut self.waiting) {
                 self.begin(runner, item.token)?;
                 let why = format!("{} has no test {name}: was it rebuilt?", program.argv[0]);
                 runner.ended(not_here(&item, &why))?;
             }
-        } else {
-            self.in_flight(runner, end)?;
         }
+        // The rest has not begun, or the program has chosen a format without names.
         runner.flush()?;
         Ok(self.waiting.into_values().collect())
     }
 
-    /// Reports the tests that were in flight when the process died. With several of them, the cause is unknown.
-    fn in_flight(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
-        let running: Vec<String> = self.flight.running().cloned().collect();
-        for name in &running {
+    /// Reports the tests that may have made the process fail. With several of them, the cause is unknown.
+    fn blame(&mut self, runner: &mut Runner, names: Vec<String>, end: End) -> io::Result<()> {
+        for name in &names {
             let Some(item) = self.waiting.remove(name) else { continue };
-            let mut result = TestResult { token: item.token, outcome: Outcome::Crashed, ..Default::default() };
-            if running.len() > 1 {
-                result.outcome = Outcome::Suspect;
-                result.message = format!("it was running with other tests when their process ended with {}", how(end));
-            } else {
-                result = ended_with(result, end);
-            }
-            runner.ended(result)?;
+            self.begin(runner, item.token)?;
+            let result = TestResult { token: item.token, outcome: Outcome::Crashed, ..Default::default() };
+            runner.ended(if names.len() > 1 { suspect(result, end) } else { ended_with(result, end) })?;
         }
         Ok(())
     }
 }
 
-/// Extracts the reason from `Error: "WHY"` and a line feed, as the log contains it.
-fn why(said: &str) -> String {
-    let inner = said.trim_end().strip_prefix("Error: \"").and_then(|said| said.strip_suffix('"'));
-    match inner.unwrap_or_else(|| said.trim_end()) {
-        "" => "failed".to_owned(),
-        why => why.to_owned(),
+#[cfg(test)]
+mod tests {
+    use super::super::Libtest;
+    use super::*;
+    use crate::testing::run_script;
+
+    /// Returns the final results. `script` prints the log; a test alone in its process passes.
+    fn results(script: &str, names: &[&str]) -> Vec<String> {
+        let script = format!("case $1 in --logfile=*) exec >\"${{1#*=}}\";; *) exit;; esac\n{script}");
+        let told = run_script(&script, names, |runner, program, items| {
+            let program = Program { together: true, tests: names.len() as u32, ..program.clone() };
+            Libtest::default().execute_by_exit_code(runner, &program, false, items)
+        });
+        let results = told.said.iter().filter(|line| !line.ends_with("(more)"));
+        results.filter_map(|line| line.strip_prefix("result ")).map(str::to_owned).collect()
+    }
+
+    const FAILS: &str =
+        "echo 'running 1 test'; echo 'test a1 ... FAILED'; printf '\\nfailures:\\n\\n---- a1 ----\\nno\\n\\n'
+        echo 'test result: FAILED. 0 passed; 1 failed;'\n";
+    const PASSES: &str = "echo 'running 1 test'; echo 'test b ... ok'; echo 'test result: ok. 1 passed; 0 failed;'\n";
+
+    #[test]
+    fn harness_may_be_called_twice() {
+        assert_eq!(results(&format!("{FAILS}{PASSES}exit 101"), &["a1", "b"]), ["1 failed no", "2 passed"]);
+        assert_eq!(results(&format!("{FAILS}exit 101"), &["a1", "b"]), ["1 failed no", "2 passed"], "b runs alone");
+        assert_eq!(results(&format!("{PASSES}exit 101"), &["b", "c"]), ["1 passed", "2 crashed"]);
+    }
+
+    #[test]
+    fn renamed_test_has_its_result() {
+        assert_eq!(results(&format!("{PASSES}{FAILS}exit 101"), &["a7", "b"]), ["2 passed", "1 failed no"]);
+        assert!(results(PASSES, &["a7", "b"])[1].contains("has no test a7"));
+    }
+
+    #[test]
+    fn failure_in_a_format_without_names_counts() {
+        let terse = results("echo 'running 2 tests'; echo .F; echo 'test result: FAILED.'; exit 101", &["a", "b"]);
+        assert!(terse.len() == 2 && terse.iter().all(|result| result.contains(" suspect ")), "{terse:?}");
     }
 }

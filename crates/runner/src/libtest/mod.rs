@@ -13,6 +13,7 @@ mod call;
 mod flight;
 mod log;
 mod mimic;
+mod mimic_log;
 mod plain;
 mod results;
 mod sections;

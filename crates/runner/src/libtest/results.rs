@@ -72,6 +72,13 @@ pub(super) fn spoilt(result: TestResult, end: End) -> TestResult {
     ended_with(TestResult { outcome, message, after_tests: true, ..result }, end)
 }
 
+/// Returns the result of a test that was not alone when its process ended. If all such tests pass alone, one fails.
+pub(super) fn suspect(result: TestResult, end: End) -> TestResult {
+    let message = format!("it was running with other tests when their process ended with {}", how(end));
+    let crash = if end.is_own() { how(end) } else { String::new() };
+    TestResult { outcome: Outcome::Suspect, message, crash, ..result }
+}
+
 /// Adds to the result how the process ended that the test crashed.
 pub(super) fn ended_with(result: TestResult, end: End) -> TestResult {
     TestResult { exit_code: end.code, signal: end.signal, core_dumped: end.core_dumped, ..result }

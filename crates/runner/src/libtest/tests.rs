@@ -40,6 +40,12 @@ fn log_decides_sections_give_output() {
 }
 
 #[test]
+fn failure_of_a_child_is_not_that_of_its_test() {
+    let told = told_of("entry failed a; entry ok a; entry ok b; echo 'test result: ok. 2 passed'; echo", &["a", "b"]);
+    assert_eq!(told.said[3..], ["result 1 passed", "result 2 passed"]);
+}
+
+#[test]
 fn other_tests_continue_after_crash() {
     let script = "case $names in *b*) ;; *) echo 'test c ... ok'; entry ok c; echo 'test result: ok. 1 passed'; exit;; esac
         echo 'warning: `--logfile` is deprecated'; echo; echo 'running 3 tests'; printf 'test a ... '; echo ok; entry ok a
