@@ -37,8 +37,11 @@ struct Found {
     chosen: Chosen,
 }
 
-const OTHER_WAYS: &str = "choose what to run:\n  muster run --cmds FILE                    one command a line\\
- n  muster run --each 'GLOB' -- COMMAND {}    one command for each file";
+/// cargo and Go search this far. A project without `.git` has no other root than the working directory.
+pub(super) const TOP: &str = "/";
+const OTHER_WAYS: &str = "choose what to run:
+  muster run --cmds FILE                    one command a line
+  muster run --each 'GLOB' -- COMMAND {}    one command for each file";
 
 /// Chooses the framework whose tests to run. Also returns a line for the user if there are tests of other frameworks.
 ///
@@ -101,7 +104,9 @@ fn find_cargo(args: &RunArgs, place: &ProjectDir) -> Result<Found, Vec<String>> 
     let sure = here.is_ok();
     let named = cargo::arguments::manifest_in(&args.command)
         .filter(|path| args.paths.is_empty() && path.ends_with("Cargo.toml"));
-    let manifest = here.or_else(|looked| named.map(|path| place.cwd.join(path)).ok_or(looked))?;
+    let manifest = here.or_else(|looked| named.map(|path| place.cwd.join(path)).ok_or(looked));
+    let manifest =
+        manifest.or_else(|_| sent(cargo::detect::detect(&place.cwd, Path::new(TOP), &args.paths)?, place))?;
     let (why, at) = (manifest.display().to_string(), directory_of(&manifest));
     let path = (!args.paths.is_empty()).then_some(manifest);
     let chosen = Chosen::Programs { framework: Framework::Cargo.name().to_owned(), path, words: args.command.clone() };
@@ -114,7 +119,7 @@ fn find_go(args: &RunArgs, place: &ProjectDir) -> Result<Found, Vec<String>> {
     let cwd = arguments.dir_in(&place.cwd);
     let here = go::detect::detect(&place.cwd, &place.root, &args.paths);
     let sure = here.is_ok();
-    let mark = here.or_else(|_| go::detect::detect(&cwd, &place.root, &args.paths))?;
+    let mark = here.or_else(|_| sent(go::detect::detect(&cwd, Path::new(TOP), &args.paths)?, place))?;
     let packages = args.paths.iter().map(|path| go::detect::pattern(&cwd, path));
     // By default Go limits the time for all tests of a package together. A timeout for each test replaces that limit.
     let limited = args.policy.timeout.is_some() && !go::arguments::has_timeout(&args.command);
@@ -123,6 +128,15 @@ fn find_go(args: &RunArgs, place: &ProjectDir) -> Result<Found, Vec<String>> {
     let chosen = Chosen::Programs { framework: Framework::Go.name().to_owned(), path: None, words };
     let (why, at) = (mark.display().to_string(), directory_of(&mark));
     Ok(Found { name: Framework::Go.name().to_owned(), why, sure, at, chosen })
+}
+
+/// Refuses a manifest that a cluster would not get.
+fn sent(mark: PathBuf, place: &ProjectDir) -> Result<PathBuf, Vec<String>> {
+    if place.cluster.is_none() || mark.starts_with(&place.root) {
+        return Ok(mark);
+    }
+    let (mark, root) = (mark.display(), place.root.display());
+    Err(vec![format!("{mark} exists, but workers get only {root}: run muster in the directory of that file")])
 }
 
 fn find_pytest(args: &RunArgs, place: &ProjectDir) -> Result<Found, Vec<String>> {
@@ -199,6 +213,7 @@ mod tests {
         let failure = decide(Vec::new(), &["pytest.ini".into()]).expect_err("nothing");
         assert_eq!(failure.code, crate::exit_code::NOTHING_SELECTED);
         assert!(failure.message.contains("\n  pytest.ini\n") && failure.message.contains("--cmds FILE"), "{failure}");
+        assert!(failure.message.contains(" a line\n  muster run --each"), "{failure}");
     }
 
     #[test]
@@ -210,6 +225,26 @@ mod tests {
         let crate::args::Command::Run(args) = cli.command else { panic!("another command") };
         let failure = choose(&args, &place).expect_err("refused");
         assert!(failure.code == crate::exit_code::USAGE && failure.message.contains("are for pytest"), "{failure}");
+    }
+
+    #[test]
+    fn manifest_above_the_root_is_the_last_choice() {
+        use clap::Parser;
+        let crate::args::Command::Run(args) = crate::args::Cli::parse_from(["muster", "run"]).command else {
+            panic!("another command")
+        };
+        for (mark, name) in [("Cargo.toml", "cargo"), ("go.mod", "go")] {
+            let dir = tempfile::tempdir().expect("a temporary directory");
+            let cwd = dir.path().join("below");
+            std::fs::create_dir(&cwd).expect("writable");
+            std::fs::write(dir.path().join(mark), "").expect("writable");
+            let mut place = ProjectDir::find(None).expect("a working directory");
+            (place.cwd, place.root) = (cwd.clone(), cwd.clone());
+            let chosen = || choose(&args, &place).expect("found").0;
+            assert!(matches!(chosen(), Chosen::Programs { framework, .. } if framework == name));
+            std::fs::write(cwd.join("test_a.py"), "").expect("writable");
+            assert_eq!(chosen(), Chosen::Pytest);
+        }
     }
 
     #[test]

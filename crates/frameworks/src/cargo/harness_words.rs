@@ -4,6 +4,8 @@
 const WITH_VALUE: [&str; 7] = ["--skip", "--test-threads", "--shuffle-seed", "--format", "--color", "--logfile", "-Z"];
 /// Options that only change what the harness prints. Only muster reads that output.
 const DISPLAY: [&str; 4] = ["-q", "--quiet", "--format", "--color"];
+/// Option that would leave tests without a result.
+const FAIL_FAST: &str = "--fail-fast";
 /// Options that select ignored tests. A program also needs them when it runs a single test.
 const IGNORED: [&str; 2] = ["--ignored", "--include-ignored"];
 /// Options that let tests print directly.
@@ -21,14 +23,14 @@ pub(super) fn split_options(args: &[String]) -> (&[String], &[String]) {
     args.split_at(args.iter().position(|word| word == "--").unwrap_or(args.len()))
 }
 
-/// Returns the arguments without those that only change the harness's own output, which muster reads.
+/// Returns the arguments without those that change the harness's own output, which muster reads, or end it early.
 pub(super) fn kept(args: &[String]) -> Vec<String> {
     let (args, last) = split_options(args);
     let (mut kept, mut args) = (Vec::new(), args.iter());
     while let Some(word) = args.next() {
         let next = if takes_value(word) { args.next() } else { None };
         let option = word.split_once('=').map_or(word.as_str(), |(option, _)| option);
-        if !DISPLAY.contains(&option) {
+        if !DISPLAY.contains(&option) && option != FAIL_FAST {
             kept.extend(std::iter::once(word).chain(next).cloned());
         }
     }
@@ -107,6 +109,11 @@ mod tests {
     fn what_only_shows_is_left_out() {
         let args = ["-q", "x", "--format", "terse", "--color=never", "--skip", "-q"].map(str::to_owned);
         assert_eq!(kept(&args), ["x", "--skip", "-q"]);
+    }
+
+    #[test]
+    fn fail_fast_is_left_out() {
+        assert_eq!(kept(&["--fail-fast", "x"].map(str::to_owned)), ["x"]);
     }
 
     #[test]

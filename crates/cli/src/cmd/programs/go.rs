@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 
 use super::growing::{Growing, News};
 use super::{CAPTURE_GO, Invocation, counted, failed};
+use crate::cmd::framework::TOP;
 use crate::exit_code::Failure;
 use crate::host::ProjectDir;
 use crate::limits::{GO_COLLECTIONS_KEPT_MAX, GROWING_NEWS_MAX};
@@ -51,7 +52,8 @@ pub(super) fn begin(
     let dir = dir.map_err(|error| place.unusable(&error))?;
     let text = dir.to_str().ok_or_else(|| failed(&format!("{} is not UTF-8, which Go requires", dir.display())))?;
     let program = described::stand_in(text, asked.isolate);
-    let mark = detect::detect(&works_in, &place.root, &[]).ok();
+    let mark =
+        detect::detect(&works_in, &place.root, &[]).or_else(|_| detect::detect(&works_in, Path::new(TOP), &[])).ok();
     let base = mark.as_deref().and_then(Path::parent).unwrap_or(&works_in).to_owned();
     let (sender, news) = mpsc::channel(GROWING_NEWS_MAX);
     let stop = Stop::default();
