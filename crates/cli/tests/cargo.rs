@@ -281,6 +281,15 @@ fn crash_of_listed_tests_in_company_fails() {
 }
 
 #[test]
+fn hang_of_a_listed_test_keeps_an_earlier_failure() {
+    let project = Project::new("one-process");
+    let code = "fn main() { libtest_mimic::run(&[(\"a\", || Err(\"the reason\".into())), (\"b\", || loop { std::thread::park() })]) }";
+    project.sandbox.write("tests/listed.rs", code);
+    project.run(&["--slots", "1", "--timeout", "1s", "--", "--test", "listed"]).exits(1).says("the reason");
+    assert_eq!(project.ends()["one-process::listed b"].outcomes, ["timed_out"]);
+}
+
+#[test]
 fn many_tests_use_one_process() {
     let project = Project::new("one-process");
     let test = |number| format!("#[test] fn t{number}() {{ note() }}\n");

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
+use super::mimic_log::reason_in;
 use super::{not_here, results};
 use crate::child::{End, Process};
 use crate::limits::{TAIL_BYTES_MAX, TRIM_BYTES_MAX};
@@ -77,11 +78,34 @@ pub(super) fn run(
     Ok(result)
 }
 
+/// Runs a failed test once more, because its process died before it printed the test's output. The test counts as
+/// failed whatever the second result is.
+pub(super) fn failed_again(
+    runner: &mut Runner,
+    program: &Program,
+    item: &Item,
+    judged: Judged,
+    time_max: Duration,
+) -> io::Result<TestResult> {
+    runner.flush()?;
+    // The new run prints everything again. If the old file cannot be removed, the new output is appended to it.
+    let _ = fs::remove_file(&item.output);
+    let since = Instant::now();
+    let again = run(runner, program, item, judged, Some(time_max))?;
+    if again.outcome == Outcome::Failed {
+        return Ok(again);
+    }
+    let what = if since.elapsed() < time_max { "it did not fail" } else { "it did not end" };
+    let message = format!("failed among other tests in a process that died; run again for its output, {what}");
+    let (token, outcome, output_bytes) = (item.token, Outcome::Failed, results::bytes_of(item));
+    Ok(TestResult { token, outcome, message, output_bytes, ..Default::default() })
+}
+
 fn result(item: &Item, end: End, judged: Judged) -> TestResult {
     // An unreadable output counts as empty. Then the harness has not reported success.
     let printed = tail_of(&item.output).unwrap_or_default();
-    let summary = String::from_utf8_lossy(&printed);
-    let summary = summary.lines().rev().find_map(|line| line.strip_prefix("test result: ")).unwrap_or_default();
+    let printed = String::from_utf8_lossy(&printed);
+    let summary = printed.lines().rev().find_map(|line| line.strip_prefix("test result: ")).unwrap_or_default();
     let outcome = match (judged, end.code) {
         (_, None) => Outcome::Crashed,
         (_, Some(_)) if summary.contains(" 1 ignored") => Outcome::Skipped,
@@ -95,7 +119,7 @@ fn result(item: &Item, end: End, judged: Judged) -> TestResult {
     };
     let output_bytes = trim_or_keep(item);
     if outcome == Outcome::Failed {
-        return results::failure(item, "");
+        return results::failure(item, reason_in(&printed, item.name()));
     }
     let mut result = TestResult { token: item.token, outcome, output_bytes, ..Default::default() };
     if outcome == Outcome::Crashed {
@@ -139,11 +163,13 @@ fn own(printed: &[u8], name: &str) -> Vec<u8> {
             own.replace_range(at..at + noise.len(), "");
         }
     }
+    let reason = reason_in(&own, name).to_owned();
     // The harness prints its verdict last.
     for verdict in ["ok", "FAILED"] {
         for kind in ["", " - should panic"] {
             if let Some(at) = own.rfind(&format!("test {name}{kind} ... {verdict}")) {
                 own.truncate(at);
+                own.extend(reason.lines().flat_map(|line| [line, "\n"]));
             }
         }
     }
@@ -161,6 +187,12 @@ mod tests {
         assert_eq!(own(printed.as_bytes(), "a::b"), b"hello\n");
         let should = printed.replace("a::b ... FAILED", "a::b - should panic ... ok");
         assert_eq!(own(should.as_bytes(), "a::b"), b"hello\n");
+    }
+
+    #[test]
+    fn reason_of_libtest_mimic_is_kept() {
+        let printed = "\nrunning 1 test\ntest [k] a ... FAILED\n\nfailures:\n\n---- a ----\nwhy\n\n\nfailures:\n    a\n\ntest result: F\n";
+        assert_eq!(own(printed.as_bytes(), "[k] a"), b"why\n");
     }
 
     #[test]

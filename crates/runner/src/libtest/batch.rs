@@ -1,7 +1,7 @@
 //! Runs one test process and reports the results of its tests.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read};
 use std::ops::Range;
 use std::path::Path;
@@ -296,7 +296,7 @@ impl<'a> BatchProcess<'a> {
                 }
                 result
             } else {
-                self.failed_again(runner, &ended.item)?
+                alone::failed_again(runner, &self.call.program, &ended.item, alone::Judged::BySummary, self.again_max)?
             };
             failures += usize::from(ended.failed);
             results.push(TestResult { wall_us: ended.wall_us, ..result });
@@ -335,25 +335,6 @@ impl<'a> BatchProcess<'a> {
             add_all_past_capture(&last.item, runner.printed.part(from, until)?)?;
         }
         Ok(found)
-    }
-
-    /// Runs a failed test once more, alone, because the process died before it printed the test's output. The test
-    /// counts as failed whatever the second result is.
-    fn failed_again(&self, runner: &mut Runner, item: &Item) -> io::Result<TestResult> {
-        runner.flush()?;
-        // The new run prints everything again. If the old file cannot be removed, the new output is appended to it.
-        let _ = fs::remove_file(&item.output);
-        let since = Instant::now();
-        let program = &self.call.program;
-        let again = alone::run(runner, program, item, alone::Judged::BySummary, Some(self.again_max))?;
-        if again.outcome == Outcome::Failed {
-            return Ok(again);
-        }
-        let what = if since.elapsed() < self.again_max { "it did not fail" } else { "it did not end" };
-        let message = format!("failed among other tests in a process that died; run again for its output, {what}");
-        let output_bytes = bytes_of(item);
-        let (token, outcome) = (item.token, Outcome::Failed);
-        Ok(TestResult { token, outcome, message, output_bytes, ..Default::default() })
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::Instant;
 use muster_frameworks::cargo::harness_words::Words;
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
+use super::alone::{self, Judged};
 use super::batch::wait;
 use super::flight::{Flight, Since};
 use super::log::{Log, Word};
@@ -16,6 +17,7 @@ use super::mimic_log::{Event, MimicLog, plain_name, without_kind};
 use super::not_here;
 use super::results::{add_output, bytes_of, ended_with, spoilt, suspect};
 use crate::child::{End, Process};
+use crate::limits::AGAIN_MAX;
 use crate::runner::Runner;
 
 /// A process and its tests.
@@ -165,9 +167,14 @@ impl BatchProcess<'_> {
     }
 
     /// Reports the failed tests with their reasons.
-    fn tell_failed(&mut self, runner: &mut Runner) -> io::Result<()> {
+    fn tell_failed(&mut self, runner: &mut Runner, program: &Program) -> io::Result<()> {
         for (name, item, result) in std::mem::take(&mut self.failed) {
-            let why = self.reasons.get(&name).filter(|why| !why.is_empty()).map_or("failed", String::as_str);
+            let Some(why) = self.reasons.get(&name) else {
+                let again = alone::failed_again(runner, program, &item, Judged::ByExitCode, AGAIN_MAX)?;
+                runner.ended(TestResult { wall_us: result.wall_us, ..again })?;
+                continue;
+            };
+            let why = if why.is_empty() { "failed" } else { why };
             add_output(&item, format!("{why}\n").as_bytes())?;
             let message = why.lines().collect::<Vec<_>>().join(" ");
             runner.ended(TestResult { message, phase: "call".to_owned(), output_bytes: bytes_of(&item), ..result })?;
@@ -180,7 +187,11 @@ impl BatchProcess<'_> {
         let until = runner.printed.bytes()?;
         runner.printed.account(until);
         let has_failed = !self.failed.is_empty();
-        self.tell_failed(runner)?;
+        self.tell_failed(runner, program)?;
+        if end.signal > 0 && runner.is_told()? {
+            // The keeper has killed the process and knows the reason.
+            return Ok(Vec::new());
+        }
         if let Some(last) = self.last.take() {
             runner.ended(if !has_failed && end.code != Some(0) { spoilt(last, end) } else { last })?;
         } else if !self.is_over {

@@ -107,9 +107,17 @@ impl MimicLog {
 }
 
 fn reason((name, why): (String, String)) -> Event {
-    // The names of all failed tests follow the last reason.
-    let own = why.rsplit_once(&format!("\n\n{FAILURES}\n    ")).filter(|(_, names)| !names.contains("\n\n\n"));
-    Event::Reason { name, why: own.map_or(why.as_str(), |(own, _)| own).trim_end().to_owned() }
+    Event::Reason { name, why: before_names(&why).to_owned() }
+}
+
+/// Returns the reason in the report of a single test. It is empty with the standard harness.
+pub(super) fn reason_in<'a>(report: &'a str, name: &str) -> &'a str {
+    report.rsplit_once(&format!("\n---- {} ----\n", without_kind(name))).map_or("", |(_, rest)| before_names(rest))
+}
+
+/// The names of all failed tests follow the last reason.
+fn before_names(why: &str) -> &str {
+    why.rsplit_once(&format!("\n\n{FAILURES}\n    ")).map_or(why, |(own, _)| own).trim_end()
 }
 
 fn result(text: &str) -> Option<(Word, &str)> {
