@@ -48,7 +48,7 @@ def of_cargo(printed: str, package: str) -> Results:
             program = package if at[1] and at[2] == "lib" else package + target
         elif re.match(r"\s+Doc-tests ", line):
             program = f"{package} doc-tests"
-        elif test := re.match(r"test (.+?)(?: - should panic)? \.\.\. (ok|FAILED|ignored)", line):
+        elif test := re.match(r"test (.+?)(?: - should panic)? +\.\.\. (ok|FAILED|ignored)", line):
             found.append((program if program.endswith(" doc-tests") else f"{program} {test[1]}", ENDS[test[2]]))
     doc_tests = {end for name, end in found if name.endswith(" doc-tests")}
     others = [(name, end) for name, end in found if not name.endswith(" doc-tests")]

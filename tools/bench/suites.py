@@ -5,13 +5,11 @@ A suite is the source distribution of a package from PyPI, a crate, or a Go modu
 
 import contextlib
 import hashlib
-import json
 import os
 import shutil
 import sqlite3
 import subprocess
 import sys
-import tempfile
 import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -118,13 +116,12 @@ class Prepared:
 
     def fetch_crate(self) -> None:
         """Fetches the crate and what its tests need, and builds both where they will run."""
-        with tempfile.TemporaryDirectory(dir=self.home) as temporary:
-            asking = Path(temporary)
-            sh(["cargo", "init", "-q", "--name", "asking"], asking, self.env)
-            sh(["cargo", "add", "-q", f"{self.suite.name}@={self.suite.version}"], asking, self.env)
-            packages = json.loads(sh(["cargo", "metadata", "--format-version", "1"], asking, self.env))["packages"]
-            (manifest,) = (one["manifest_path"] for one in packages if one["name"] == self.suite.name)
-            shutil.copytree(Path(manifest).parent, self.source)
+        name, version = self.suite.name, self.suite.version
+        # This also unpacks a crate without a library, on which no package can depend.
+        sh(["cargo", "info", "-q", "--registry", "crates-io", f"{name}@{version}"], self.home, self.env)
+        registries = Path(self.env.get("CARGO_HOME") or Path.home() / ".cargo") / "registry/src"
+        unpacked, *_ = registries.glob(f"*/{name}-{version}")
+        shutil.copytree(unpacked, self.source)
         with (self.source / "Cargo.toml").open("a") as manifest_file:
             manifest_file.write("\n[workspace]\n")
         sh(["cargo", "generate-lockfile", "-q"], self.source, self.env)
