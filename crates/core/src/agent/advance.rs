@@ -4,7 +4,7 @@ use muster_proto::v1::worker_message::Kind;
 use muster_proto::v1::{Credits as CreditsMessage, Heartbeat, Lease, Started};
 
 use super::credits::Waiting;
-use super::lease_table::{HeldLease, Stage};
+use super::lease_table::Stage;
 use super::limits::{
     QUEUE_PER_SLOT_MAX, REPORT_PASSED_WAIT_MS_MAX, REPORT_WAIT_MS, REPORT_WAIT_MS_MAX, STARTED_DELAY_MS,
 };
@@ -118,17 +118,11 @@ impl Agent {
 
     /// Tells the coordinator which attempts have been running for a while. Shorter attempts are not worth a message.
     fn announce(&mut self, now_ms: u64) {
+        let Some(until_ms) = now_ms.checked_sub(STARTED_DELAY_MS) else { return };
         let mut started = Started::default();
-        for token in self.book.running().map(|(token, _)| token).collect::<Vec<_>>() {
-            if let Some(HeldLease { stage: Stage::Running { since_ms, announced }, doubtful, .. }) =
-                self.book.find(token)
-                && !*announced
-                && now_ms >= *since_ms + STARTED_DELAY_MS
-            {
-                *announced = true;
-                started.tokens.push(token);
-                started.doubtful.extend(doubtful.then_some(token));
-            }
+        for (token, given) in self.book.announce(until_ms) {
+            started.tokens.push(token);
+            started.doubtful.extend(given.doubtful.then_some(token));
         }
         if !started.tokens.is_empty() {
             self.send(Kind::Started(started));
@@ -155,18 +149,14 @@ impl Agent {
     /// Returns for how long every slot has been busy with one attempt. Only attempts that are long enough to be
     /// announced count.
     fn held_up_us(&self, now_ms: u64) -> Option<u64> {
-        let long = |given: &HeldLease| match given.stage {
-            Stage::Running { since_ms, .. } => {
-                let ms = now_ms.saturating_sub(since_ms);
-                (ms >= STARTED_DELAY_MS).then_some((given.slots, ms))
-            }
-            Stage::Waiting | Stage::Ended => None,
-        };
-        let (mut busy, mut least_ms) = (0u32, u64::MAX);
-        for (slots, ms) in self.book.running().filter_map(|(_, given)| long(given)) {
-            (busy, least_ms) = (busy.saturating_add(slots), least_ms.min(ms));
-        }
-        (busy >= self.hello.slots).then(|| least_ms.saturating_mul(1_000))
+        let mut long = self.book.running_since(now_ms.checked_sub(STARTED_DELAY_MS)?).peekable();
+        let (newest_ms, _) = *long.peek()?;
+        let mut busy = 0u32;
+        let fills_all = long.any(|(_, slots)| {
+            busy = busy.saturating_add(slots);
+            busy >= self.hello.slots
+        });
+        fills_all.then(|| (now_ms - newest_ms).saturating_mul(1_000))
     }
 
     fn flush(&mut self, now_ms: u64) {
@@ -200,11 +190,7 @@ impl Agent {
     }
 
     fn next_announcement_ms(&self) -> Option<u64> {
-        let due = |stage: Stage| match stage {
-            Stage::Running { since_ms, announced: false } => Some(since_ms + STARTED_DELAY_MS),
-            _ => None,
-        };
-        self.book.running().filter_map(|(_, given)| due(given.stage)).min()
+        self.book.unannounced_since_ms().map(|since_ms| since_ms + STARTED_DELAY_MS)
     }
 }
 

@@ -71,11 +71,7 @@ impl Agent {
             self.act(Action::Renew { until_ms });
         }
         // The new coordinator may not know which attempts run.
-        for (_, given) in self.book.given_mut() {
-            if let Stage::Running { announced, .. } = &mut given.stage {
-                *announced = false;
-            }
-        }
+        self.book.forget_announcements();
     }
 
     fn leases(&mut self, now_ms: u64, leases: Leases) {

@@ -43,8 +43,8 @@ pub(super) struct HeldLease {
 pub(super) enum Stage {
     /// The keeper has the lease and has not reported it as started.
     Waiting,
-    /// The process runs. `announced`: the coordinator was told so on the current stream.
-    Running { since_ms: u64, announced: bool },
+    /// The process runs.
+    Running { since_ms: u64 },
     /// The process and everything it started have exited. The report is being made.
     Ended,
 }
@@ -56,8 +56,10 @@ pub(super) struct LeaseTable {
     given: BTreeMap<u64, HeldLease>,
     /// Tokens of the leases in `held`. This and the next fields spare each input a walk through thousands of leases.
     held_tokens: BTreeSet<u64>,
-    /// Tokens of the given leases that are running.
-    running: BTreeSet<u64>,
+    /// Start times and tokens of the given leases that are running. Failures of a program count until it has ended.
+    running: BTreeSet<(u64, u64)>,
+    /// Those of them that the coordinator was not told of on the current stream.
+    unannounced: BTreeSet<(u64, u64)>,
     /// Number and slots of the given leases that have not ended.
     occupied_count: usize,
     occupied_slots: u32,
@@ -139,30 +141,54 @@ impl LeaseTable {
         self.given.get_mut(&token)
     }
 
-    pub(super) fn running(&self) -> impl Iterator<Item = (u64, &HeldLease)> {
-        self.running.iter().map(|token| (*token, &self.given[token]))
+    /// Returns the start time and the slots of the attempts that began at `until_ms` or before, the newest first.
+    pub(super) fn running_since(&self, until_ms: u64) -> impl Iterator<Item = (u64, u32)> {
+        self.running.range(..=(until_ms, u64::MAX)).rev().map(|(since_ms, token)| (*since_ms, self.given[token].slots))
+    }
+
+    /// Returns the start time of the oldest attempt that is not announced.
+    pub(super) fn unannounced_since_ms(&self) -> Option<u64> {
+        self.unannounced.first().map(|(since_ms, _)| *since_ms)
+    }
+
+    /// Marks the attempts that began at `until_ms` or before as announced. Returns those that were not, by token.
+    pub(super) fn announce(&mut self, until_ms: u64) -> BTreeMap<u64, &HeldLease> {
+        let mut due = BTreeMap::new();
+        while self.unannounced_since_ms().is_some_and(|since_ms| since_ms <= until_ms) {
+            due.extend(self.unannounced.pop_first().map(|(_, token)| (token, &self.given[&token])));
+        }
+        due
+    }
+
+    /// Has all running attempts announced again.
+    pub(super) fn forget_announcements(&mut self) {
+        self.unannounced.clone_from(&self.running);
     }
 
     /// Notes that the attempt of a waiting lease has started.
     pub(super) fn start(&mut self, token: u64, now_ms: u64) {
         if let Some(given) = self.given.get_mut(&token).filter(|given| given.stage == Stage::Waiting) {
-            given.stage = Stage::Running { since_ms: now_ms, announced: false };
-            self.running.insert(token);
+            given.stage = Stage::Running { since_ms: now_ms };
+            self.running.insert((now_ms, token));
+            self.unannounced.insert((now_ms, token));
         }
     }
 
     /// Notes that a running attempt is doubtful, so that it is announced again.
     pub(super) fn doubt(&mut self, token: u64) {
-        if let Some(HeldLease { stage: Stage::Running { announced, .. }, doubtful, .. }) = self.given.get_mut(&token) {
-            (*announced, *doubtful) = (false, true);
+        if let Some(HeldLease { stage: Stage::Running { since_ms }, doubtful, .. }) = self.given.get_mut(&token) {
+            *doubtful = true;
+            self.unannounced.insert((*since_ms, token));
         }
     }
 
     /// Notes that an attempt has ended. Returns its lease, unless that was known.
     pub(super) fn end(&mut self, token: u64) -> Option<&HeldLease> {
         let given = self.given.get_mut(&token).filter(|given| given.stage != Stage::Ended)?;
-        given.stage = Stage::Ended;
-        self.running.remove(&token);
+        if let Stage::Running { since_ms } = std::mem::replace(&mut given.stage, Stage::Ended) {
+            self.running.remove(&(since_ms, token));
+            self.unannounced.remove(&(since_ms, token));
+        }
         leave(&mut self.lanes, given.lane);
         self.occupied_count -= 1;
         self.occupied_slots -= given.slots;

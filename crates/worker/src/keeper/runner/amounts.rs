@@ -34,7 +34,7 @@ impl Keeper {
 
     /// Returns the answer for a runner that must not wait for its next test.
     pub(super) fn answer_at_once(&self, runner: &Runner) -> Option<KeeperMessage> {
-        let start = &runner.current.first().filter(|_| self.is_suite(runner.run))?.start;
+        let start = &runner.current.front().filter(|_| self.is_suite(runner.run))?.start;
         if start.has_locks && !self.is_whole(runner.run) {
             // A fixture may use what the lock protects, and another process may get the lock next.
             return Some(KeeperMessage::Drained {});

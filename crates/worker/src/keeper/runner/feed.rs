@@ -307,7 +307,7 @@ impl Keeper {
             reserved: None,
             isolated: alone.is_some(),
             fed: Default::default(),
-            current: Vec::new(),
+            current: Default::default(),
             has_loaded: false,
             wants: false,
             takes: 1,

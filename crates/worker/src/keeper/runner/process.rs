@@ -113,7 +113,8 @@ pub(crate) struct Runner {
     /// Tests that were handed over but have not started.
     pub(super) fed: VecDeque<Start>,
     /// Tests in flight. There is more than one only if the program runs several tests of a batch in parallel.
-    pub(super) current: Vec<Current>,
+    /// Those that lack only their output come first, and may be thousands.
+    pub(super) current: VecDeque<Current>,
     /// True once the runner has asked for tests.
     pub(super) has_loaded: bool,
     /// True if the runner has asked for tests and got no answer yet.
@@ -175,8 +176,20 @@ impl Runner {
 
     /// Takes out a test that is in flight.
     pub(super) fn take_current(&mut self, token: u64) -> Option<Current> {
-        let at = self.current.iter().position(|current| current.start.token == token)?;
-        Some(self.current.remove(at))
+        let is_it = |current: &Current| current.start.token == token;
+        // Outputs arrive in the order of their results.
+        let first = self.current.front().filter(|current| is_it(current)).map(|_| 0);
+        self.current.remove(first.or_else(|| self.current.iter().rposition(is_it))?)
+    }
+
+    /// Returns the tests in flight that have no result yet.
+    pub(super) fn running(&self) -> impl Iterator<Item = &Current> {
+        self.current.iter().rev().take_while(|current| current.told.is_none())
+    }
+
+    /// Keeps a test that has its result until its output arrives.
+    pub(super) fn wait_for_output(&mut self, current: Current) {
+        self.current.insert(self.current.len() - self.running().count(), current);
     }
 
     /// Returns the number of bytes that the runner has printed since its last test. If a test in flight has more in its
@@ -187,8 +200,7 @@ impl Runner {
             // The output file does not exist until something is written to it.
             std::fs::metadata(std::ffi::OsStr::from_bytes(path)).map_or(0, |metadata| metadata.len())
         };
-        let running = self.current.iter().filter(|current| current.told.is_none());
-        running.map(|current| bytes_in(&current.start.output_path)).fold(self.unclaimed_bytes(), u64::max)
+        self.running().map(|current| bytes_in(&current.start.output_path)).fold(self.unclaimed_bytes(), u64::max)
     }
 
     /// Returns the number of printed bytes that belong to no test yet.

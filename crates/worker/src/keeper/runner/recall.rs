@@ -16,7 +16,7 @@ use crate::limits::RECALL_MS;
 impl Keeper {
     /// Returns the time at which the runner loses the tests that it has not begun; `None` if it keeps them.
     pub(super) fn recall_due_ms(&self, runner: &Runner) -> Option<u64> {
-        let current = runner.current.first()?;
+        let current = runner.current.front()?;
         // A `want` that has crossed its answer may be from an earlier test.
         let is_ending = runner.wants && runner.holds_since_ms.is_some();
         if runner.at.is_none() || runner.fed.is_empty() || runner.recalled || is_ending || runner.stopping {
@@ -89,7 +89,7 @@ impl Keeper {
     fn take_back(&mut self, slot: usize) -> io::Result<()> {
         let Some(runner) = self.slots[slot].runner.as_mut().filter(|runner| runner.recalled) else { return Ok(()) };
         let Some(first) = runner.fed.front().cloned() else { return Ok(()) };
-        runner.group = runner.current.first().map_or(first.group, |current| current.start.group);
+        runner.group = runner.current.front().map_or(first.group, |current| current.start.group);
         let unstarted: Vec<Start> = runner.fed.drain(..).collect();
         let wanted_back = std::mem::take(&mut runner.wanted_back);
         self.runners

@@ -216,7 +216,7 @@ impl Keeper {
         runner.catch_up.note_start(&start);
         let started =
             KeeperStarted { token, pid: process.pid.unsigned_abs(), slot: slot_number as u32, doubtful: false };
-        runner.current.push(Current { start, started_us, started_wall_ms, until_ms, revoked, told: None });
+        runner.current.push_back(Current { start, started_us, started_wall_ms, until_ms, revoked, told: None });
         limit(runner, process, now);
         self.link.push(keeper_event::Kind::Started(started))
     }
@@ -231,7 +231,7 @@ impl Keeper {
         let current = match (current, &mut slot.runner) {
             (Some(mut current), Some(runner)) if result.more => {
                 (current.until_ms, current.told) = (None, Some(Box::new(result.clone())));
-                runner.current.push(current);
+                runner.wait_for_output(current);
                 slot.attempt.iter_mut().for_each(|process| limit(runner, process, now));
                 return Ok(());
             }
@@ -360,7 +360,7 @@ impl Keeper {
 
 /// Sets the time limit of a runner's process to the earliest limit of its tests in flight.
 fn limit(runner: &Runner, process: &mut Attempt, now: Now) {
-    let first = runner.current.iter().filter_map(|current| Some((current.until_ms?, current.start.grace_ms))).min();
+    let first = runner.running().filter_map(|current| Some((current.until_ms?, current.start.grace_ms))).min();
     let of_companion = || {
         let since_ms = runner.companion_ms?;
         let mut held = runner.fed.iter().chain(runner.current.iter().map(|current| &current.start));
