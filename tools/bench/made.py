@@ -1,15 +1,19 @@
 """A place in which made suites of pytest are written and run."""
 
+import math
 import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import common
+import measured
 import suites
 
 # Texts by their paths.
 Files = dict[str, str]
+LIMIT_S = 60
 
 
 class Place:
@@ -33,3 +37,18 @@ class Place:
             (at / path).parent.mkdir(parents=True, exist_ok=True)
             (at / path).write_text(text)
         return at
+
+    def seconds(self, at: Path, argv: list[str]) -> float:
+        """Wall time of a green run without history; infinite if it was stopped at the limit."""
+        log = self.work / "log.txt"
+        shutil.rmtree(self.work / "state", ignore_errors=True)
+        ended = measured.run(argv, at, self.env, log, LIMIT_S)
+        if ended.code:
+            sys.exit(f"{at.name}, {argv[:2]}: exit code {ended.code}:\n{log.read_text()[-2000:]}")
+        return math.inf if ended.code is None else ended.wall_s
+
+    def row(self, at: Path, commands: Sequence[list[str]], rounds: int) -> str:
+        """The shortest time of each command, as a row of a table."""
+        times = [[self.seconds(at, argv) for argv in commands] for _ in range(rounds)]
+        cells = (f"{seconds:.2f}" if seconds < math.inf else f"over {LIMIT_S}" for seconds in map(min, zip(*times, strict=True)))
+        return f"| {at.name} | {' | '.join(cells)} |"

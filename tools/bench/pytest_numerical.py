@@ -6,18 +6,12 @@
 Prints the shortest time of each, without history. Needs Python with venv, and PyPI (the first time).
 """
 
-import math
 import os
-import shutil
-import sys
-from pathlib import Path
 
 import common
-import measured
 import suites
 from made import Place
 
-LIMIT_S = 60
 COLUMNS = ("pytest", "pytest-xdist", "muster")
 SOLVE = "a = numpy.random.rand(150, 150)\n    for _ in range({}): numpy.linalg.solve(a @ a.T + numpy.eye(150), a)"
 FIT = "a = numpy.random.rand(1000, 10)\n    sklearn.ensemble.HistGradientBoostingRegressor(max_iter=20).fit(a, a.sum(1))"
@@ -31,24 +25,12 @@ SUITES = {
 }
 
 
-def run(place: Place, at: Path, argv: list[str]) -> float:
-    """Wall time in seconds; infinite if it was stopped at the limit."""
-    log = place.work / "log.txt"
-    shutil.rmtree(place.work / "state", ignore_errors=True)
-    ended = measured.run(argv, at, place.env, log, LIMIT_S)
-    if ended.code:
-        sys.exit(f"{at.name}, {argv[:2]}: exit code {ended.code}:\n{log.read_text()[-2000:]}")
-    return math.inf if ended.code is None else ended.wall_s
-
-
 def measure(place: Place, name: str, rounds: int) -> None:
     imports, tests, body = SUITES[name]
     text = f"import pytest, {imports}\n@pytest.mark.parametrize('number', range({tests}))\ndef test_work(number):\n    {body}\n"
     at, plain = place.make(name, {"test_0.py": text}), [str(place.python), "-m", "pytest", "-q"]
     commands = plain, [*plain, f"-n{len(os.sched_getaffinity(0))}"], [place.muster, "run", "--python", str(place.python)]
-    times = [[run(place, at, argv) for argv in commands] for _ in range(rounds)]
-    cells = (f"{seconds:.2f}" if seconds < math.inf else f"over {LIMIT_S}" for seconds in map(min, zip(*times, strict=True)))
-    print(f"| {name} | {' | '.join(cells)} |", flush=True)
+    print(place.row(at, commands, rounds), flush=True)
 
 
 def main() -> None:

@@ -117,3 +117,77 @@ fn load_error_counts_first_for_exit_first() {
         .says("1 failed + 1 cancelled");
     assert!(!suite.sandbox.path("ran").exists());
 }
+
+/// Each worker has a directory while its session lasts. The controller collects only when two of them exist.
+const OF_WORKERS: &str = "\
+import os, select, sys, pytest
+WORKER = os.environ.get('PYTEST_XDIST_WORKER')
+with open('loads', 'a') as file: print(WORKER, file=file)
+
+def pytest_configure(config):
+    if WORKER: os.mkdir(WORKER); config.add_cleanup(lambda: os.rmdir(WORKER))
+
+def pytest_configure_node(node): node.workerinput['given'] = node.workerinput['workerid']
+
+def pytest_collection_modifyitems(config):
+    assert config.option.dist == 'no' and (not WORKER or config.workerinput['given'] == WORKER)
+    while not (WORKER or os.path.isdir('gw0') and os.path.isdir('gw1')): select.select([], [], [], 0.01)
+";
+
+#[track_caller]
+fn assert_two_workers_have_ended(suite: &Suite) {
+    let mut loads = suite.sandbox.lines("loads");
+    loads.sort();
+    assert_eq!(loads, ["None", "gw0", "gw1"]);
+    assert!(!suite.sandbox.path("gw0").exists() && !suite.sandbox.path("gw1").exists());
+}
+
+#[test]
+fn with_n_all_processes_load_side_by_side() {
+    let passing = TESTS.replace("!= 7", "< 12");
+    let cases = [
+        (passing.as_str(), 0, "12 selected = 12 passed"),
+        ("def test_a(): pass", 0, "1 selected"),
+        ("", 4, "no tests"),
+    ];
+    for (tests, code, said) in cases {
+        let Some(suite) = Suite::new(&[("conftest.py", OF_WORKERS), ("test_a.py", tests)]) else { return };
+        suite.muster(&["--slots", "4", "--", "-n", "4", "--maxprocesses", "2"]).exits(code).says(said);
+        assert_two_workers_have_ended(&suite);
+    }
+}
+
+#[test]
+fn suite_that_needs_one_process_still_gets_it() {
+    let tests = "import os, pytest\ndef test_a(): pass\n@pytest.mark.order('last')\n\
+                 def test_b(): assert 'PYTEST_XDIST_WORKER' not in os.environ\n";
+    let Some(suite) = Suite::new(&[("conftest.py", OF_WORKERS), ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "2", "--", "-n", "2"]).exits(0).says("2 selected = 2 passed").says("one process");
+}
+
+#[test]
+fn runner_that_dies_while_loading_is_replaced() {
+    let tests = format!(
+        "import os\nif os.path.exists('dies') and os.getenv('PYTEST_XDIST_WORKER') == 'gw0':\n    \
+        os.remove('dies'); os.rmdir('gw0'); os._exit(3)\n{TESTS}"
+    );
+    let conftest = OF_WORKERS.replace("os.path.isdir('gw0') and", "not os.path.exists('dies') and");
+    let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", &tests), ("dies", "")]) else { return };
+    suite.muster(&["--slots", "2", "--", "-n", "2"]).exits(1).says(COUNTS);
+}
+
+#[test]
+fn killed_first_process_waits_for_no_other() {
+    let conftest = format!("{OF_WORKERS}    select.select([], [], []) if WORKER else os.kill(os.getpid(), 9)\n");
+    let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", TESTS)]) else { return };
+    suite.muster(&["--slots", "2", "--", "-n", "2"]).exits(5).says("killed by SIGKILL");
+}
+
+#[test]
+fn without_n_the_first_load_is_alone() {
+    let conftest = "import os\nos.getenv('PYTEST_XDIST_WORKER')\nwith open('loads', 'a') as file: print('begins', file=file)\n\
+        def pytest_collection_finish():\n    with open('loads', 'a') as file: print('ends', file=file)\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", TESTS)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(1).says(COUNTS);
+    assert_eq!(suite.sandbox.lines("loads")[..2], ["begins", "ends"]);
+}

@@ -51,6 +51,7 @@ run: tests may have changed either.
     rewritten.py    keeps modules as pytest has rewritten them
     ahead.py        ... and has other processors rewrite them
     handover.py     what runners that load the suite themselves are told
+    early.py        ... and whether they begin before the template has loaded it
 
     child.py        turns a process into the runner of a slot
     anew.py         plugins that are another thing in a worker than in a controller

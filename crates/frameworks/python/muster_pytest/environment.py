@@ -238,9 +238,12 @@ class Watch:
         self.option, self.option_class = option, type(option)
         option.__class__ = Asked
 
+    def kept_folders(self) -> "list[str]":
+        """One that is gone by now was only for a look at what the system can do."""
+        return [said for folder, said in self.folders if os.path.exists(folder)]
+
     def stop(self):
-        # One that is gone by now was only for a look at what the system can do.
-        self.readers += [said for folder, said in self.folders if os.path.exists(folder)]
+        self.readers += self.kept_folders()
         if self.option is not None:
             self.option.__class__ = self.option_class
         os.environ.encodekey = self.encode

@@ -10,7 +10,7 @@ from collections import deque
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import child, journal
+from muster_pytest import child, journal, limits
 from muster_pytest.inputs import KEY, Input
 
 if TYPE_CHECKING:
@@ -18,41 +18,52 @@ if TYPE_CHECKING:
 
     from muster_pytest.environment import Context
     from muster_pytest.listing import Listing
+    from muster_pytest.wire import Connection
 
-FILE = "handover"
+# What a runner needs before it loads the suite, and afterwards.
+WORKERS, TESTS = "handover", "handover-tests"
 
 
-def leave(config: pytest.Config, context: Context, names: list[str]) -> None:
+def leave_workers(config: pytest.Config, context: Context) -> None:
     if not context.directory:
         return
     inputs = []
     for slot in range(context.slots):
         context.slot = slot
         inputs.append(child.worker_input(config, context))
-    given = {
-        "inputs": inputs,
-        "basetemp": str(context.basetemp or ""),
-        "names": names,
-        "shared_files": [(each.path, [*each.readers], [*each.writers]) for each in config.stash.get(KEY, [])],
-        "all": journal.wants_all(config),
-        "failing": journal.names_known_to_fail(config),
-    }
-    with open(os.path.join(context.directory, FILE), "wb") as file:
+    write(context, WORKERS, {"inputs": inputs, "basetemp": str(context.basetemp or "")})
+
+
+def leave_tests(config: pytest.Config, context: Context, names: list[str]) -> None:
+    shared_files = [(each.path, [*each.readers], [*each.writers]) for each in config.stash.get(KEY, [])]
+    if context.directory:
+        write(context, TESTS, {"names": names, "shared_files": shared_files, "all": journal.wants_all(config)})
+
+
+def write(context: Context, name: str, given: dict[str, object]) -> None:
+    """A runner that waits for the file must not see a part of it."""
+    path = os.path.join(context.directory, name)
+    with open(f"{path}.new", "wb") as file:
         file.write(journal.encode(given))
+    os.replace(f"{path}.new", path)
+
+
+def read(context: Context, name: str) -> dict[str, Any]:
+    path = os.path.join(context.directory, name)
+    if not (context.directory and os.path.exists(path)):
+        return {}
+    with open(path, "rb") as file:
+        return dict(pickle.load(file))
 
 
 class Given:
     """The runner's side. Where no template has loaded the suite on this machine nothing was left."""
 
     def __init__(self, config: pytest.Config, context: Context) -> None:
-        found: dict[str, Any] = {}
-        path = os.path.join(context.directory, FILE)
-        if context.directory and os.path.exists(path):
-            with open(path, "rb") as file:
-                found = pickle.load(file)
-        self.names: list[str] = found.get("names", [])
-        config.stash[KEY] = [Input(path, *map(frozenset, users)) for path, *users in found.get("shared_files", [])]
-        self.wants_all: bool | None = found.get("all")
+        found = read(context, WORKERS)
+        self.has_template = bool(found)
+        self.names: list[str] = []
+        self.wants_all: bool | None = None
         inputs = found.get("inputs", [])
         own = inputs[context.slot] if context.slot < len(inputs) else {}
         # Without a template there is still one seed for all workers of the run.
@@ -60,6 +71,14 @@ class Given:
         self.workerinput = {**own, **child.identity(config, context)}
         if found.get("basetemp"):
             context.basetemp = Path(found["basetemp"])
+
+    def read_tests(self, config: pytest.Config, context: Context, keeper: Connection) -> None:
+        """Waits for a template that is still loading. Until then, the keeper speaks only to end this runner."""
+        found = read(context, TESTS)
+        while self.has_template and not found and not keeper.poll.poll(limits.HANDOVER_LOOK_MS):
+            found = read(context, TESTS)
+        self.names, self.wants_all = found.get("names", []), found.get("all")
+        config.stash[KEY] = [Input(path, *map(frozenset, users)) for path, *users in found.get("shared_files", [])]
 
     def tell_missing(self, listing: Listing) -> bool:
         """Prints why this process lacks tests that the template has. True if it does."""

@@ -139,3 +139,5 @@ GUESSED_GROUP_TESTS_MAX = 200
 # The end of a run names what has cost this long, and this share of the shortest possible time.
 BOTTLENECK_S = 5
 BOTTLENECK_SHARE = 0.5
+# Pause of a runner between two looks for the template's list of tests.
+HANDOVER_LOOK_MS = 10

@@ -10,7 +10,7 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import artifacts, bottlenecks, contacts, guards, junit, scheduler, timing, usage
+from muster_pytest import artifacts, bottlenecks, contacts, early, guards, junit, scheduler, timing, usage
 from muster_pytest.ahead import Helpers
 from muster_pytest.drivers import Drivers
 from muster_pytest.listing import Listener, Listing
@@ -57,6 +57,9 @@ class Plugin:
         self.finished = False
         # The process that has loaded the suite runs all of it.
         self.whole = False
+        # Runners may begin to load the suite while this process does; and they have.
+        self.may_spawn = self.has_spawned = False
+        self.slot_lines: list[str] = []
         if context.role == "runner":
             environment.give_slot(context)
         else:
@@ -145,6 +148,7 @@ class Plugin:
         for descriptor in capture.descriptors(session.config):
             self.watch.opened.note_own(descriptor)
         self.listing = Listing(session.config)
+        self.may_spawn = early.is_possible(session.config, self.context)
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_report_header(self):
@@ -155,6 +159,28 @@ class Plugin:
         self.listing.note_lines((yield).get_result())
 
     # Collection.
+
+    def pytest_collectstart(self, collector: pytest.Collector) -> None:
+        """Starts the runners as soon as it is known that they will not be forked."""
+        session, watch = collector.session, self.watch
+        if not (self.may_spawn and early.is_wanted(self.wishes.processes, self.context, self.began)):
+            return
+        watch.readers += watch.kept_folders()
+        if not (watch.against or watch.readers or child.announcers(session.config)):
+            return
+        self.may_spawn = False
+        self.note_announcers(session.config)
+        if forking.reason_against(watch) and not self.reason_for_one_process(session):
+            self.slot_lines = options.limit_slots(self.wishes, self.context)
+            self.become_controller(session)
+            handover.leave_workers(session.config, self.context)
+            self.connection.send({"type": "spawn", "runners_max": self.context.runners_max})
+            # No process of pytest-xdist collects as a controller.
+            self.has_spawned, session.config.option.dist = True, "no"
+
+    def note_announcers(self, config: pytest.Config) -> None:
+        if child.announcers(config):
+            self.watch.against = "the suite has a pytest_xdist_setupnodes, which is only for the controller"
 
     def pytest_collectreport(self, report):
         self.listing.note_report(report)
@@ -211,11 +237,13 @@ class Plugin:
         self.plan_junit(session.config)
         self.watch.stop()
         self.seeded.stop()
-        if child.announcers(session.config):
-            self.watch.against = "the suite has a pytest_xdist_setupnodes, which is only for the controller"
+        self.may_spawn = False
+        self.note_announcers(session.config)
         self.listing.name_tests(session.items, going_on, self.wishes.maxfail)
         if role == "report":
             return None if failed else self.join(session)
+        if role == "runner":
+            self.given.read_tests(session.config, self.context, self.connection)
         # Once tests have run, the template cannot take over, and this runner runs those that it has.
         if role == "runner" and (failed or not journals(self.context.directory)) and self.given.tell_missing(self.listing):
             return True
@@ -223,14 +251,14 @@ class Plugin:
             self.listing.one_process = looped or self.reason_for_one_process(session)
             self.listing.scheduled = scheduler.groups(session, self.wishes)
             # One slot is exactly pytest, and a single test needs no more.
-            is_single = self.context.only_worker and len(self.listing.tests) == 1
+            is_single = self.context.only_worker and len(self.listing.tests) == 1 and not self.has_spawned
             self.whole = role == "template" and bool(self.context.alone or is_single or self.listing.one_process)
             if not (self.whole or self.listing.one_process):
-                self.listing.lines += options.limit_slots(self.wishes, self.context)
+                self.listing.lines += self.slot_lines if self.has_spawned else options.limit_slots(self.wishes, self.context)
         why = "" if failed or self.whole or role == "runner" else forking.reason_against(self.watch)
         # A suite that stays in one process only because it is quick ends as it did in forked runners.
         exact = bool(why or self.context.one_slot or self.listing.one_process)
-        if why and role == "template" and forking.is_quicker_alone(self.context, self.began):
+        if why and role == "template" and not self.has_spawned and forking.is_quicker_alone(self.context, self.began):
             self.whole, why = True, ""
         if role != "runner":
             self.tell(session, failed, why)
@@ -307,15 +335,24 @@ class Plugin:
         self.template.finish(*bundle.read(session.config, json.loads(self.context.to_join)))
         return True
 
-    def become_template(self, session, why, looped):
+    def become_controller(self, session: pytest.Session) -> None:
         old_folders.take_turns()
-        if not self.whole:
-            factory = getattr(session.config, "_tmp_path_factory", None)
-            self.context.basetemp = factory.getbasetemp() if factory is not None else None
-            anew.lead(session)
-            child.announce_workers(session.config, self.context)
+        factory = getattr(session.config, "_tmp_path_factory", None)
+        self.context.basetemp = factory.getbasetemp() if factory is not None else None
+        anew.lead(session)
+        child.announce_workers(session.config, self.context)
+
+    def become_template(self, session, why, looped):
+        if self.has_spawned:
+            session.config.option.dist = "no" if self.whole else "load"
+        elif self.whole:
+            old_folders.take_turns()
+        else:
+            self.become_controller(session)
+            if why:
+                handover.leave_workers(session.config, self.context)
         if why:
-            handover.leave(session.config, self.context, [*self.listing.tests])
+            handover.leave_tests(session.config, self.context, [*self.listing.tests])
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
         self.template.finished = self.loops.reports if looped else None
         runner = self.template.serve(why, self.whole, self.watch.opened)

@@ -12,6 +12,12 @@ use super::is_default;
 pub enum RunnerMessage {
     /// The first message on each connection.
     Hello(Hello),
+    /// A template that is still loading will not fork. So runners can begin to load the suite now.
+    Spawn {
+        /// The same as in [`Self::Ready`].
+        #[serde(default, skip_serializing_if = "is_default")]
+        runners_max: Option<NonZeroUsize>,
+    },
     /// A template has loaded its suite.
     Ready {
         /// Runners can be forked from the template.

@@ -122,7 +122,7 @@ impl Keeper {
     }
 
     fn attempts_mut(&mut self) -> impl Iterator<Item = &mut Attempt> {
-        let templates = self.runners.templates_mut().filter_map(|template| template.process.as_mut());
+        let templates = self.runners.templates_mut().flat_map(Template::processes_mut);
         self.slots.iter_mut().filter_map(|slot| slot.attempt.as_mut()).chain(templates)
     }
 
@@ -188,7 +188,7 @@ impl Keeper {
         if self.orphans.is_empty() {
             return Ok(());
         }
-        let templates = self.runners.templates_mut().filter_map(|template| template.process.as_mut());
+        let templates = self.runners.templates_mut().flat_map(Template::processes_mut);
         for attempt in self.slots.iter_mut().filter_map(|slot| slot.attempt.as_mut()).chain(templates) {
             if !attempt.root_is_alive() && self.orphans.of(attempt.token).next().is_some() {
                 attempt.has_survivors(now.monotonic_ms);
@@ -211,7 +211,7 @@ impl Keeper {
             self.watch(now)?;
         }
         self.enforce_runners(now)?;
-        for process in self.runners.templates_mut().filter_map(|template| template.process.as_mut()) {
+        for process in self.runners.templates_mut().flat_map(Template::processes_mut) {
             while let Some(due) = process.due(now.monotonic_ms) {
                 signal_due(process, due, &self.orphans);
             }
@@ -403,7 +403,7 @@ impl Keeper {
 
 /// Returns everything that has a process: the attempts in the slots, and the templates.
 fn attempts<'a>(slots: &'a [Slot], runners: &'a Runners) -> impl Iterator<Item = &'a Attempt> + Clone {
-    let templates = runners.templates().filter_map(|template: &Template| template.process.as_ref());
+    let templates = runners.templates().flat_map(Template::processes);
     slots.iter().filter_map(|slot| slot.attempt.as_ref()).chain(templates)
 }
 

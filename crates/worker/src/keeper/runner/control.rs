@@ -90,6 +90,6 @@ impl Keeper {
             let process = self.slots[slot].attempt.take().expect("looked at");
             self.runner_over(slot, &process, now)?;
         }
-        self.collect_templates()
+        self.collect_templates(now)
     }
 }

@@ -122,9 +122,7 @@ impl Keeper {
             self.circumstances.look(&mut exited);
             self.ended.push(exited);
         }
-        for suffix in ["", ".out", ".err"] {
-            discard(&with_suffix(&runner.stdio_path, suffix));
-        }
+        discard_stdio(&runner.stdio_path);
         let (run_id, stopped) = (runner.run_id.clone(), runner.stopping);
         if process.cause() == StopCause::Fenced {
             for start in runner.fed.drain(..).chain(runner.reserved.take()) {
@@ -135,7 +133,7 @@ impl Keeper {
         if is_whole {
             return self.whole_over(&run_id, process, stopped, in_test);
         }
-        self.fall_back_to_template(&run_id);
+        self.fall_back_to_template(&run_id, now);
         self.finish_template(now, &run_id);
         Ok(())
     }
@@ -242,9 +240,12 @@ fn copy(from: &Path, at: u64, bytes_max: u64, target: &mut File) -> io::Result<(
     io::copy(&mut from.take(bytes_max.min(RUNNER_PRINTED_BYTES_MAX)), target).map(drop)
 }
 
-fn discard(path: &Path) {
-    // If this fails, the file is removed together with the spool next to it.
-    let _ = std::fs::remove_file(path);
+/// Removes the files of a runner's output.
+pub(super) fn discard_stdio(path: &Path) {
+    for suffix in ["", ".out", ".err"] {
+        // If this fails, the file is removed together with the spool next to it.
+        let _ = std::fs::remove_file(with_suffix(path, suffix));
+    }
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

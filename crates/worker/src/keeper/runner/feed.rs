@@ -15,10 +15,9 @@ use super::super::needs::Needs;
 use super::super::spawn::Failure;
 use super::super::state::{Keeper, Now};
 use super::doubt::company_of;
-use super::order::CatchUp;
 use super::parts::in_parts;
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
-use super::process::{Opening, Origin, Runner, Stage, Stay};
+use super::process::{Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
 use super::waiting::run_of;
 use crate::limits::{
@@ -291,47 +290,34 @@ impl Keeper {
         self.hold(slot, needs);
         let env = self.gpu_variables(slot);
         let id = self.runners.new_id();
-        let stdio_path = self.options.spool.with_extension(format!("runner{id}"));
+        let stdio_path = self.stdio_path_of(id);
         let (cookie, number, slots) = (self.cookie_of(id), self.runner_number(run, slot), self.runners_max(run));
         let Some(template) = self.template_of(now, run)? else { return Ok(()) };
         let Stage::Ready { runners: origin } = template.stage else { return Ok(()) };
         let (template_id, run_id) = (template.id, template.context.told().run_id.clone());
         let loaded = if origin == Origin::Template { template.process.take() } else { None };
         let id = if origin == Origin::Template { template_id } else { id };
+        let early = template.take_early(number, !env.is_empty(), now);
+        let (id, stdio_path) = early.as_ref().map_or((id, stdio_path), |early| (early.id, early.stdio_path.clone()));
+        let (early, want) = early.map_or((None, None), |early| (Some(early.process), early.want));
         let mut runner = Runner {
+            expected_until_ms: (origin == Origin::Forked).then_some(now.monotonic_ms + RUNNER_CONNECT_MS_MAX),
+            isolated: alone.is_some(),
+            takes: 1,
+            group: group.unwrap_or(0),
+            since_ms: now.monotonic_ms,
+            keeps_process: origin != Origin::Forked,
+            claims: group.into_iter().collect(),
             id,
             run,
             run_id: run_id.clone(),
             number,
-            expected_until_ms: (origin == Origin::Forked).then_some(now.monotonic_ms + RUNNER_CONNECT_MS_MAX),
-            reserved: None,
-            isolated: alone.is_some(),
-            fed: Default::default(),
-            current: Default::default(),
-            has_loaded: false,
-            wants: false,
-            takes: 1,
-            holds_since_ms: None,
-            group: group.unwrap_or(0),
-            at: None,
-            opening: Opening::default(),
-            catch_up: CatchUp::default(),
-            since_ms: now.monotonic_ms,
-            told_drained: false,
-            recalled: false,
-            wanted_back: BTreeSet::new(),
-            keeps_process: origin != Origin::Forked,
-            session_over_ms: None,
-            claims: group.into_iter().collect(),
-            stay: Stay::default(),
-            gathers: Stay::default(),
-            companion_ms: None,
-            stopping: false,
             stdio_path,
-            stdio: None,
-            stdio_told_bytes: 0,
+            ..Runner::default()
         };
-        let made = if origin == Origin::Spawned {
+        let made = if early.is_some() {
+            Ok(early)
+        } else if origin == Origin::Spawned {
             self.spawn_runner(slot, &runner, &run_id).map(|pid| Some(self.process(id, pid, now)))
         } else {
             let stdio = text_of(runner.stdio_path.as_os_str().as_bytes());
@@ -354,6 +340,10 @@ impl Keeper {
             }
             Err(error) => self.runner_died_idle(&run_id, &format!("it could not be started: {error}")),
         }
+        if want.is_some() {
+            self.runner_said(slot, now, want)?;
+            self.feed_runners(now);
+        }
         Ok(())
     }
 
@@ -364,7 +354,7 @@ impl Keeper {
         let spec = context.told().runner.clone().unwrap_or_default();
         let output = printed_to(&runner.stdio_path)?;
         let (number, runners_max) = (runner.number, self.runners_max(runner.run));
-        let role = Role::Runner { slot, number, runners_max, stdio: &runner.stdio_path };
+        let role = Role::Runner { slot: Some(slot), number, runners_max, stdio: &runner.stdio_path };
         self.spawn_runner_process(&mut context, &spec, runner.id, role, &output)
     }
 

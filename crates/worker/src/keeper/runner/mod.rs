@@ -10,6 +10,7 @@ mod catch_up;
 mod choose;
 mod control;
 mod doubt;
+mod early;
 mod elsewhere;
 mod ends;
 mod feed;

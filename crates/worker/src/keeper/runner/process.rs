@@ -5,7 +5,7 @@ use std::fs::File;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
-use muster_frameworks::runner_protocol::TestResult;
+use muster_frameworks::runner_protocol::{RunnerMessage, TestResult};
 use muster_proto::v1::Start;
 
 use super::super::attempt::Attempt;
@@ -63,8 +63,23 @@ pub(crate) struct Template {
     /// Exit code and signal of an earlier template of the run that was lost with its reports.
     pub(super) lost: Option<(i32, u32)>,
     pub(super) second_load: SecondLoad,
+    /// Runners that began to load the suite before the template was ready, and have no slot yet.
+    pub(super) early: Vec<Early>,
     /// The suite's own limit of runners at once.
     pub(super) runners_max: Option<NonZeroUsize>,
+}
+
+/// A runner without a slot.
+pub(super) struct Early {
+    pub(super) id: u64,
+    /// Slot number that its tests see.
+    pub(super) number: usize,
+    pub(super) stdio_path: PathBuf,
+    pub(super) process: Attempt,
+    /// Its request for tests, once it has loaded the suite.
+    pub(super) want: Option<RunnerMessage>,
+    /// True if it was told to end, or was killed.
+    pub(super) is_ending: bool,
 }
 
 /// Outcome of the runners that load the suite themselves.
@@ -97,6 +112,7 @@ pub(super) struct Current {
 }
 
 /// A process that executes tests of a run in a slot. Once the process is known, it is the slot's attempt.
+#[derive(Default)]
 pub(crate) struct Runner {
     pub(super) id: u64,
     pub(super) run: u64,

@@ -6,7 +6,7 @@ use std::io::Write;
 use muster_frameworks::pytest;
 
 use super::super::complain;
-use super::super::state::Keeper;
+use super::super::state::{Keeper, Now};
 use super::process::{Origin, Runner, SecondLoad, Stage, Template};
 use super::templates::printed_to;
 
@@ -62,10 +62,11 @@ impl Keeper {
     }
 
     /// Lets the template run the tests itself if none of its runners could load the suite.
-    pub(super) fn fall_back_to_template(&mut self, run_id: &str) {
+    pub(super) fn fall_back_to_template(&mut self, run_id: &str, now: Now) {
         let is_alone = !self.has_runners(run_id);
         if let Some(template) = self.runners.templates.get_mut(run_id).filter(|at| is_alone && at.waits_for_loads()) {
             template.stage = Stage::Ready { runners: Origin::Template };
+            template.kill_early(now);
             self.suite_is_loaded(run_id);
         }
     }

@@ -34,11 +34,19 @@ impl Keeper {
             let slot = self.slots.iter().position(|slot| slot.runner.as_ref().is_some_and(|at| at.id == *id));
             return slot.map_or(Ok(()), |slot| self.runner_never_came(slot, why));
         }
+        if let Some(early) = self.early_of(id) {
+            early.want = said.filter(|said| matches!(said, RunnerMessage::Want { .. }));
+            return Ok(());
+        }
         let Some(template) = self.runners.templates.values_mut().find(|template| template.id == id) else {
             return Ok(());
         };
         match said {
             Some(RunnerMessage::Hello(_)) => {}
+            Some(RunnerMessage::Spawn { runners_max }) => {
+                let run_id = template.context.told().run_id.clone();
+                self.spawn_early(&run_id, runners_max, now);
+            }
             Some(RunnerMessage::Ready { fork, whole, why, runners_max }) => {
                 let runners = match (whole, fork) {
                     (true, _) => Origin::Template,
@@ -47,6 +55,9 @@ impl Keeper {
                 };
                 template.stage = Stage::Ready { runners };
                 template.runners_max = runners_max;
+                if runners != Origin::Spawned {
+                    template.kill_early(now);
+                }
                 let run = template.context.told();
                 // Before the run is open, the client that lists the suite reports this instead.
                 if !why.is_empty() && run.run != 0 {
@@ -72,7 +83,7 @@ impl Keeper {
         Ok(())
     }
 
-    fn runner_said(&mut self, slot: usize, now: Now, said: Option<RunnerMessage>) -> io::Result<()> {
+    pub(super) fn runner_said(&mut self, slot: usize, now: Now, said: Option<RunnerMessage>) -> io::Result<()> {
         match said {
             Some(RunnerMessage::Hello(hello)) => return self.runner_came(slot, now, &hello),
             Some(RunnerMessage::Want { items, ordered }) => self.runner_wants(slot, now, items, ordered),
@@ -96,7 +107,7 @@ impl Keeper {
                     return self.session_ended(slot, now);
                 }
             }
-            Some(RunnerMessage::Ready { .. } | RunnerMessage::ForkFailed { .. }) => {
+            Some(RunnerMessage::Spawn { .. } | RunnerMessage::Ready { .. } | RunnerMessage::ForkFailed { .. }) => {
                 self.runner_is_confused(slot, now, "a template's words")
             }
             None => self.runner_is_silent(slot, now),

@@ -29,7 +29,7 @@ use crate::system::clock;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role<'a> {
     Template { collect_socket: &'a [u8] },
-    Runner { slot: usize, number: usize, runners_max: usize, stdio: &'a Path },
+    Runner { slot: Option<usize>, number: usize, runners_max: usize, stdio: &'a Path },
 }
 
 /// Opens a file for the output of a process. Writes append, because other processes may write to it too.
@@ -67,6 +67,7 @@ impl Keeper {
             runners_exit_code: 0,
             lost: None,
             second_load: Default::default(),
+            early: Vec::new(),
             runners_max: None,
         };
         let spec = run.runner.clone().unwrap_or_default();
@@ -134,8 +135,8 @@ impl Keeper {
         }
         let own = self.runner_env(&context.told().run_id, id, role)?;
         let gpus = match role {
-            Role::Template { .. } => Vec::new(),
-            Role::Runner { slot, .. } => self.gpu_variables(slot),
+            Role::Template { .. } | Role::Runner { slot: None, .. } => Vec::new(),
+            Role::Runner { slot: Some(slot), .. } => self.gpu_variables(slot),
         };
         let start = Start { argv: spec.argv.clone(), env: spec.env.clone(), ..Default::default() };
         let (stdin, output) = (self.null.as_fd(), output.as_fd());
@@ -187,6 +188,11 @@ impl Keeper {
         cookie_value(self.options.cookie, self.options.session, PROCESS_TOKEN_BIT | id)
     }
 
+    /// Returns the file for what the runner with this id prints.
+    pub(super) fn stdio_path_of(&self, id: u64) -> PathBuf {
+        self.options.spool.with_extension(format!("runner{id}"))
+    }
+
     /// Returns the directory where runners of a run leave files for their template. It is removed with the template.
     fn runner_dir(&self, run_id: &str) -> PathBuf {
         let number = self.runners.templates.get(run_id).map_or(self.runners.last_id, |template| template.id);
@@ -209,6 +215,10 @@ impl Keeper {
         };
         let serves = self.slots.iter().any(|slot| slot.runner.as_ref().is_some_and(|runner| runner.id == id));
         let gone = template.process.is_none() && !serves;
+        if template.stage == Stage::Loading {
+            template.kill_early(now);
+        }
+        self.stop_early_runners(run_id, now);
         for slot in 0..self.slots.len() {
             let of_run = |runner: &super::Runner| runner.run_id == run_id && runner.is_free();
             if self.slots[slot].runner.as_ref().is_some_and(of_run) {
@@ -226,9 +236,8 @@ impl Keeper {
     /// Ends the template after its last runner has exited.
     pub(super) fn finish_template(&mut self, now: Now, run_id: &str) {
         let busy = self.has_runners(run_id);
-        let Some(template) = self.runners.templates.get_mut(run_id).filter(|template| template.ending && !busy) else {
-            return;
-        };
+        let is_due = |template: &&mut Template| template.ending && !busy && template.early.is_empty();
+        let Some(template) = self.runners.templates.get_mut(run_id).filter(is_due) else { return };
         let Some(process) = &mut template.process else { return };
         let told = template.stage != Stage::Loading
             && self.runners.hub.as_mut().is_some_and(|hub| hub.tell(template.id, &KeeperMessage::Finish {}));
@@ -262,13 +271,19 @@ impl Keeper {
     }
 
     /// Removes templates whose processes have exited. Their directory stays as long as a runner writes to it.
-    pub(in super::super) fn collect_templates(&mut self) -> io::Result<()> {
+    pub(in super::super) fn collect_templates(&mut self, now: Now) -> io::Result<()> {
+        self.collect_early(now);
         let is_dead = |template: &Template| template.process.as_ref().is_some_and(|process| !process.root_is_alive());
         let dead: Vec<String> =
             self.runners.templates.iter().filter(|(_, at)| is_dead(at)).map(|(id, _)| id.clone()).collect();
         for run_id in dead {
             self.template_is_lost(&run_id)?;
-            let process = self.runners.templates.get(&run_id).and_then(|template| template.process.as_ref());
+            let is_killed =
+                |at: &&mut Template| at.process.as_ref().is_some_and(|process| process.root_status().1 != 0);
+            self.runners.templates.get_mut(&run_id).filter(is_killed).into_iter().for_each(|at| at.kill_early(now));
+            self.stop_early_runners(&run_id, now);
+            let template = self.runners.templates.get(&run_id).filter(|template| template.early.is_empty());
+            let process = template.and_then(|template| template.process.as_ref());
             if process.is_some_and(|process| self.orphans.none_of(process)) && !self.has_runners(&run_id) {
                 self.template_ended(&run_id)?;
             }
