@@ -166,6 +166,19 @@ fn suite_that_needs_one_process_still_gets_it() {
 }
 
 #[test]
+fn own_loop_runs_each_test_once() {
+    let own_loop = "def pytest_runtestloop(session):\n    \
+        for item in session.items: item.ihook.pytest_runtest_protocol(item=item, nextitem=None)\n    return True\n";
+    let tests = "def test_a():\n    with open('ran', 'a') as file: print('a', file=file)\n\
+                 def test_b(): pass\n";
+    // The controller goes on only after both workers have collected.
+    let conftest = OF_WORKERS.replace("os.mkdir(WORKER); ", "") + "    if WORKER: os.mkdir(WORKER)\n" + own_loop;
+    let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "2", "--", "-n", "2"]).exits(0).says("2 selected = 2 passed");
+    assert_eq!(suite.sandbox.lines("ran"), ["a"]);
+}
+
+#[test]
 fn runner_that_dies_while_loading_is_replaced() {
     let tests = format!(
         "import os\nif os.path.exists('dies') and os.getenv('PYTEST_XDIST_WORKER') == 'gw0':\n    \

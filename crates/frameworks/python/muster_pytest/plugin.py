@@ -195,6 +195,9 @@ class Plugin:
     @pytest.hookimpl(trylast=True)
     def pytest_collection_finish(self, session):
         self.stop_rewriting()
+        if self.given is not None:
+            # Before another loop could run the tests here, too.
+            self.given.read_tests(session.config, self.context, self.connection)
         # Registered last, so that it is called first.
         if not session.config.pluginmanager.is_registered(self.around):
             session.config.pluginmanager.register(self.around)
@@ -242,7 +245,7 @@ class Plugin:
         self.listing.name_tests(session.items, going_on, self.wishes.maxfail)
         if role == "report":
             return None if failed else self.join(session)
-        if role == "runner":
+        if role == "runner" and not self.given.names:
             self.given.read_tests(session.config, self.context, self.connection)
         # Once tests have run, the template cannot take over, and this runner runs those that it has.
         if role == "runner" and (failed or not journals(self.context.directory)) and self.given.tell_missing(self.listing):
