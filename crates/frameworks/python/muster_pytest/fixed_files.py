@@ -109,4 +109,4 @@ def shared(tests: list[Test], callees: Callees) -> Iterator[Shared]:
 
 def has_own_directory(test: Test) -> bool:
     moves = any(name in ("chdir", "mkdtemp", "TemporaryDirectory") for each in test.around.functions for name in each.__code__.co_names)
-    return moves or is_private(test.functions[0])
+    return moves or is_private(test.functions[0]) or scratch.decorator_makes_directory(test.functions[0], test.item)

@@ -1,4 +1,4 @@
-"""Recognises code that writes only into a temporary directory which a fixture or setup has made.
+"""Recognises code that writes only into a temporary directory which a fixture, setup or decorator has made.
 
 Names such as `pyproject.toml` are not shared there. Taking them for shared would put much of a suite into one process.
 """
@@ -8,13 +8,13 @@ from __future__ import annotations
 import ast
 from collections import defaultdict
 from functools import lru_cache
+from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import callees, gathering, records, state
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from types import FunctionType
 
     import pytest
 
@@ -145,7 +145,28 @@ def class_makes_directory(item: pytest.Function) -> bool:
     return any(makes_directory(space.get(name)) for space in map(state.space_of, bases) for name in SETUPS)
 
 
+def decorator_makes_directory(function: FunctionType, item: pytest.Function) -> bool:
+    """Whether `function` is the test itself, inside a decorator such as `@tempdir()`."""
+    wrapper = getattr(getattr(item.parent, "obj", None), item.originalname, None)
+    if gathering.unwrap(wrapper) is not function:
+        return False
+    while type(wrapper) is FunctionType and wrapper is not function:
+        if not MAKERS.isdisjoint(callees.names_of(wrapper.__code__)):
+            return True
+        wrapper = vars(wrapper).get("__wrapped__")
+    return False
+
+
+def is_own_root(name: str, is_whole: bool, function: FunctionType, item: pytest.Function) -> bool:
+    fixtures = item._fixtureinfo.name2fixturedefs
+    if name == "self":
+        return class_makes_directory(item)
+    if name == UNKNOWN or name in fixtures:
+        return is_temporary(name, is_whole, fixtures)
+    # Only a decorator can give a test such an argument.
+    return decorator_makes_directory(function, item)
+
+
 def holds_all_writes(function: FunctionType, item: pytest.Function) -> bool:
     """`function` is the test, or one of its fixtures or helpers."""
-    fixtures = item._fixtureinfo.name2fixturedefs
-    return all(class_makes_directory(item) if name == "self" else is_temporary(name, whole, fixtures) for name, whole in roots_of(function))
+    return all(is_own_root(name, is_whole, function, item) for name, is_whole in roots_of(function))

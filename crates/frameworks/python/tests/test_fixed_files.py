@@ -73,6 +73,19 @@ def test_directory_of_a_base_class(suite, keeper, home, mark):
 
 
 @pytest.mark.parametrize(
+    ("given", "written", "mark"),
+    [("tempfile.mkdtemp()", "docs", ""), ("tempfile.mkdtemp()", "HERE", "order"), ("HERE", "docs", "order")],
+)
+def test_directory_of_a_decorator(suite, keeper, given, written, mark):
+    decorator = f"import functools\ndef with_docs(test): return functools.wraps(test)(lambda self: test(self, {given}))\n"
+    text = f"{HEAD}import unittest\nfrom decorators import with_docs\nclass TestShop(unittest.TestCase):\n    @with_docs\n"
+    text += f"    def test_0(self, docs): open(os.path.join({written}, 'rates.csv'), 'w')\n"
+    suite(decorators=HEAD + decorator, test_a=text, test_b=text)
+    keeper.load()
+    assert [row["mark"] for row in keeper.rows()] == [mark] * 2
+
+
+@pytest.mark.parametrize(
     ("option", "count", "wanted"),
     [("-q", 201, {"order"}), ("-n2", 100, {"order"}), ("-n2", 101, {"test_a.py", "test_b.py"}), ("-n2", 201, {""})],
 )
