@@ -158,6 +158,13 @@ fn with_n_all_processes_load_side_by_side() {
 }
 
 #[test]
+fn error_at_the_end_of_an_idle_runner_counts() {
+    let conftest = format!("{OF_WORKERS}def pytest_sessionfinish():\n    assert WORKER != 'gw1', 'cannot drop shop'\n");
+    let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", "def test_a(): pass")]) else { return };
+    suite.muster(&["--slots", "2", "--", "-n", "2"]).exits(1).says("1 selected = 1 passed").says("cannot drop shop");
+}
+
+#[test]
 fn suite_that_needs_one_process_still_gets_it() {
     let tests = "import os, pytest\ndef test_a(): pass\n@pytest.mark.order('last')\n\
                  def test_b(): assert 'PYTEST_XDIST_WORKER' not in os.environ\n";

@@ -18,6 +18,11 @@ impl Early {
         self.is_ending = true;
         self.process.kill(StopCause::Revoked, now.monotonic_ms);
     }
+
+    fn has_failed_at_its_end(&self) -> bool {
+        let was_stopped = self.is_ending && self.process.cause() != StopCause::Revoked;
+        self.has_loaded && was_stopped && self.process.root_status() != (0, 0)
+    }
 }
 
 impl Template {
@@ -67,7 +72,7 @@ impl Keeper {
                 Ok(pid) => self.process(id, pid, now),
                 Err(error) => return complain(&format!("cannot start a runner while the suite is loaded: {error}")),
             };
-            let early = Early { id, number, stdio_path, process, want: None, is_ending: false };
+            let early = Early { id, number, stdio_path, process, has_loaded: false, want: None, is_ending: false };
             if let Some(template) = self.runners.templates.get_mut(run_id) {
                 template.early.push(early);
             }
@@ -99,8 +104,11 @@ impl Keeper {
         let mut changed = Vec::new();
         for (run_id, template) in &mut self.runners.templates {
             let is_over = |early: &mut Early| !early.process.root_is_alive() && self.orphans.none_of(&early.process);
-            for early in template.early.extract_if(.., is_over) {
+            for early in template.early.extract_if(.., is_over).collect::<Vec<_>>() {
                 self.runners.hub.iter_mut().for_each(|hub| hub.forget(early.id));
+                if early.has_failed_at_its_end() {
+                    template.note_bad_end(&early.process, &early.stdio_path);
+                }
                 discard_stdio(&early.stdio_path);
                 changed.push(run_id.clone());
             }

@@ -12,7 +12,7 @@ use super::super::attempt::{Attempt, blank, not_started};
 use super::super::complain;
 use super::super::state::{Keeper, Now};
 use super::doubt::held_by;
-use super::process::{Current, Runner};
+use super::process::{Current, Runner, Template};
 use super::templates::printed_to;
 use crate::limits::{RUNNER_PRINTED_BYTES_MAX, RUNNER_PROPERTIES_BYTES_MAX};
 use crate::system::clock;
@@ -80,8 +80,7 @@ impl Keeper {
             hub.forget(runner.id);
         }
         let (code, signal) = process.root_status();
-        let how =
-            if signal == 0 { format!("exit code {code}") } else { format!("killed by {}", signals::name(signal)) };
+        let how = how_it_ended(process);
         if let Some(start) = held_by(&runner).next().filter(|_| process.cause() == StopCause::Unspecified) {
             self.note_kill(start);
         }
@@ -104,7 +103,7 @@ impl Keeper {
         } else if has_exited && self.note_failed_load(&runner, &how) {
             // Another process runs its tests.
         } else if in_flight.is_empty() && runner.companion_ms.is_none() {
-            self.ended_between_tests(&runner, code, &how);
+            self.ended_between_tests(&runner, process);
         }
         let alone = in_flight.len() == 1;
         let in_test = !in_flight.is_empty() && !process.is_forsaken() && process.cause() != StopCause::Fenced;
@@ -138,25 +137,37 @@ impl Keeper {
         Ok(())
     }
 
-    /// Handles a runner that ended between two tests. No test fails for it, but its output is added to the output of
-    /// its template.
-    fn ended_between_tests(&mut self, runner: &Runner, code: i32, how: &str) {
+    fn ended_between_tests(&mut self, runner: &Runner, process: &Attempt) {
         if !runner.stopping {
-            self.runner_died_idle(&runner.run_id, how);
+            self.runner_died_idle(&runner.run_id, &how_it_ended(process));
         }
-        let Some(template) = self.runners.templates.get_mut(&runner.run_id) else { return };
-        template.runners_exit_code = if code > 0 { code } else { 1 };
-        let target = template.output_path.clone();
-        let copied = printed_to(&target).and_then(|mut target| {
-            writeln!(target, "a runner ended between two tests: {how}")?;
+        if let Some(template) = self.runners.templates.get_mut(&runner.run_id) {
+            template.note_bad_end(process, &runner.stdio_path);
+        }
+    }
+}
+
+impl Template {
+    /// Takes the exit code and the output of a runner that has ended badly outside of a test. No test fails for it.
+    pub(super) fn note_bad_end(&mut self, process: &Attempt, stdio_path: &Path) {
+        self.runners_exit_code = process.root_status().0.max(1);
+        let copied = printed_to(&self.output_path).and_then(|mut target| {
+            writeln!(target, "a runner ended between two tests: {}", how_it_ended(process))?;
             for suffix in ["", ".out", ".err"] {
-                copy(&with_suffix(&runner.stdio_path, suffix), 0, RUNNER_PRINTED_BYTES_MAX, &mut target)?;
+                copy(&with_suffix(stdio_path, suffix), 0, RUNNER_PRINTED_BYTES_MAX, &mut target)?;
             }
             Ok(())
         });
         if let Err(error) = copied {
-            complain(&format!("the output of a runner is lost: {}: {error}", target.display()));
+            complain(&format!("the output of a runner is lost: {}: {error}", self.output_path.display()));
         }
+    }
+}
+
+fn how_it_ended(process: &Attempt) -> String {
+    match process.root_status() {
+        (code, 0) => format!("exit code {code}"),
+        (_, signal) => format!("killed by {}", signals::name(signal)),
     }
 }
 

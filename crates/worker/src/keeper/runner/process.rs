@@ -76,7 +76,8 @@ pub(super) struct Early {
     pub(super) number: usize,
     pub(super) stdio_path: PathBuf,
     pub(super) process: Attempt,
-    /// Its request for tests, once it has loaded the suite.
+    pub(super) has_loaded: bool,
+    /// Its request for tests, while it is connected.
     pub(super) want: Option<RunnerMessage>,
     /// True if it was told to end, or was killed.
     pub(super) is_ending: bool,

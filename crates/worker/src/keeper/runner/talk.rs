@@ -36,6 +36,7 @@ impl Keeper {
         }
         if let Some(early) = self.early_of(id) {
             early.want = said.filter(|said| matches!(said, RunnerMessage::Want { .. }));
+            early.has_loaded |= early.want.is_some();
             return Ok(());
         }
         let Some(template) = self.runners.templates.values_mut().find(|template| template.id == id) else {
