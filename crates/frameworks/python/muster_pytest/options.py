@@ -31,6 +31,7 @@ DISTRIBUTION = (
     ("maxprocesses", None, ("--maxprocesses",), "store"),
     ("maxworkerrestart", None, ("--max-worker-restart",), "store"),
     ("maxschedchunk", None, ("--maxschedchunk",), "store"),
+    ("ramp", 0, ("--ramp",), "store"),
     ("dist", "no", ("--dist",), "store"),
     ("distload", False, ("-d",), "store_true"),
     ("tx", [], ("--tx",), "append"),

@@ -4,10 +4,10 @@ import pytest
 
 
 def test_options_of_xdist_are_accepted_and_ignored_without_it(suite, keeper):
-    suite(**{"pytest.ini": "[pytest]\naddopts = -n 4 --dist loadfile --maxprocesses=8\n"}, test_a="def test_0(): pass\n")
+    suite(**{"pytest.ini": "[pytest]\naddopts = -n 4 --dist loadfile --maxprocesses=8 --ramp 5s\n"}, test_a="def test_0(): pass\n")
     keeper.run_all()
     header = keeper.said("header")
-    assert all(option in " ".join(header["lines"]) for option in ("-n 4", "--dist loadfile"))
+    assert all(option in " ".join(header["lines"]) for option in ("-n 4", "--dist loadfile", "--ramp 5s"))
     assert header["dist"] == "loadfile"
 
 
