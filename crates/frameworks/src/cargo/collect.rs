@@ -22,6 +22,8 @@ use super::manifest::{Harness, harness_of};
 use super::user_runner::{Runners, Targets, runner_key};
 use crate::programs::{Listing, Test, Whole, program_name, variable, whole_group};
 
+/// End of the name of a task that has the doc tests of a package.
+pub const DOC_TESTS: &str = " doc-tests";
 /// Options of rustdoc: the program that starts the tests, and an argument for that program.
 const RUNTOOL: &str = "--test-runtool";
 const RUNTOOL_ARG: &str = "--test-runtool-arg";
@@ -364,7 +366,7 @@ impl Assembly<'_> {
             }
         }
         let package = start.env.iter().find(|(key, _)| key == "CARGO_PKG_NAME").map_or("", |(_, name)| name.as_str());
-        Whole { name: format!("{package} doc-tests"), command: self.command(argv.iter(), start) }
+        Whole { name: format!("{package}{DOC_TESTS}"), command: self.command(argv.iter(), start) }
     }
 }
 

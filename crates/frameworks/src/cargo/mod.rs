@@ -17,4 +17,4 @@ mod manifest;
 pub mod needed;
 mod user_runner;
 
-pub use collect::{CargoError, Request, collect};
+pub use collect::{CargoError, DOC_TESTS, Request, collect};

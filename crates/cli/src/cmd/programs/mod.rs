@@ -13,7 +13,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use muster_frameworks::cargo::needed;
+use muster_frameworks::cargo::{DOC_TESTS, needed};
 use muster_frameworks::go::arguments::Arguments;
 use muster_frameworks::programs::{self, Listing};
 use muster_frameworks::{BATCH_PLUGIN, Framework, described};
@@ -238,15 +238,16 @@ fn headline(framework: &str, listing: &Listing, seconds: f64) -> String {
     if framework != Framework::Cargo.name() {
         return format!("{framework} · {} listed in {seconds:.2} s", counted(listing.tests.len(), "test"));
     }
-    let mut text = format!(
-        "{framework} · {} of {}",
-        counted(listing.tests.len(), "test"),
-        counted(listing.programs.len(), "program")
-    );
-    if !listing.wholes.is_empty() {
-        text.push_str(&format!(", {} as a whole", counted(listing.wholes.len(), "program")));
+    let (tests, programs) = (counted(listing.tests.len(), "test"), counted(listing.programs.len(), "program"));
+    let mut text = format!("{framework} · {tests} of {programs} built and listed in {seconds:.2} s");
+    let packages = listing.wholes.iter().filter(|whole| whole.name.ends_with(DOC_TESTS)).count();
+    if packages > 0 {
+        text.push_str(&format!(" · doc tests of {}", counted(packages, "package")));
     }
-    format!("{text} built and listed in {seconds:.2} s")
+    if listing.wholes.len() > packages {
+        text.push_str(&format!(" · {} without a test list", counted(listing.wholes.len() - packages, "program")));
+    }
+    text
 }
 
 fn list(cwd: &Path, asked: &Invocation) -> Result<Listing, Failure> {
@@ -345,6 +346,16 @@ mod tests {
         assert_eq!(Invocation::of(&spec), Some(asked.clone()));
         assert_eq!(asked.description(), "cargo test --manifest-path /w/Cargo.toml --lib --");
         assert_eq!(Invocation::of(&RunnerSpec::default()), None);
+    }
+
+    #[test]
+    fn headline_tells_doc_tests_from_programs() {
+        let whole = |name: &str| programs::Whole { name: name.into(), command: Default::default() };
+        let listing =
+            Listing { wholes: ["a doc-tests", "a::ui", "b doc-tests"].map(whole).into(), ..Listing::default() };
+        let end = "listed in 1.00 s · doc tests of 2 packages · 1 program without a test list";
+        assert!(headline("cargo", &listing, 1.0).ends_with(end));
+        assert!(headline("cargo", &Listing::default(), 1.0).ends_with("listed in 1.00 s"));
     }
 
     #[test]
