@@ -118,6 +118,17 @@ fn load_error_counts_first_for_exit_first() {
     assert!(!suite.sandbox.path("ran").exists());
 }
 
+#[test]
+fn report_of_a_load_error_has_the_skipped_modules() {
+    let skipped = "import pytest\npytest.importorskip('nothing_like_it')";
+    let files = [("test_a.py", skipped), ("test_b.py", "import nothing_like_it"), ("test_c.py", TESTS)];
+    let Some(suite) = Suite::new(&files) else { return };
+    assert_eq!(suite.pytest(&["--junitxml", "plain.xml"]), Some(2));
+    suite.muster(&["--junit", "ours.xml"]).exits(2).says("1 part of the suite could not be loaded");
+    assert_eq!(suite.junit("plain.xml").len(), 2);
+    assert_eq!(suite.junit("ours.xml"), suite.junit("plain.xml"));
+}
+
 /// Each worker has a directory while its session lasts. The controller collects only when two of them exist.
 const OF_WORKERS: &str = "\
 import os, select, sys, pytest

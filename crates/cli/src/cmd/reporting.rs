@@ -86,10 +86,11 @@ impl Reporting {
         Ok(())
     }
 
-    /// Writes the JUnit file for a suite without any test runs. As in pytest, it lists what could not be loaded.
+    /// Writes the JUnit file for a suite without any test runs. As in pytest, it lists modules that were skipped or
+    /// could not be loaded.
     pub(crate) fn nothing_run(&mut self, context: &Context, listing: &Listing) {
         let Some((mut junit, path)) = self.junit.take() else { return };
-        listing.problems.iter().for_each(|problem| junit.add_not_loaded(problem));
+        junit.add_not_loaded(listing);
         let options = RunOptions { framework: Framework::Pytest.name().to_owned(), ..Default::default() };
         let (run_id, project) = (self.run_id.clone(), context.place.project.clone());
         let mut run = RunSummary { run_id, project, options: Some(options), ..Default::default() };

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use muster_frameworks::Framework;
-use muster_frameworks::pytest::listing::Problem;
+use muster_frameworks::pytest::listing::Listing;
 use muster_frameworks::pytest::names;
 use muster_proto::v1::{RunSummary, TaskRow};
 use quick_junit::{Property, TestSuite};
@@ -78,9 +78,11 @@ impl Junit {
         }
     }
 
-    /// Adds a part of the suite that could not be loaded.
-    pub(crate) fn add_not_loaded(&mut self, problem: &Problem) {
-        self.suite.add_test_case(pytest::not_loaded(problem, &self.style));
+    /// Adds the parts of the suite that were skipped or could not be loaded.
+    pub(crate) fn add_not_loaded(&mut self, listing: &Listing) {
+        let skipped = listing.items.iter().filter(|item| !item.skipped.is_empty());
+        self.suite.add_test_cases(skipped.map(|item| pytest::skipped_module(item, &self.style)));
+        self.suite.add_test_cases(listing.problems.iter().map(|problem| pytest::not_loaded(problem, &self.style)));
     }
 
     /// Writes the file and moves it to its place.

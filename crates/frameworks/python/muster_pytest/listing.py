@@ -67,6 +67,9 @@ class Listing:
     def items(self) -> list[pytest.Item]:
         return [test for test in self.tests.values() if not isinstance(test, Stand)]
 
+    def skipped_modules(self) -> dict[str, Stand]:
+        return {name: test for name, test in self.tests.items() if isinstance(test, Stand) and test.report.skipped}
+
     def groups(self, independent: bool, divides: bool = False) -> dict[pytest.Item, str]:
         found = (reordered.remembered(self.config, key) for key in (reordered.FILES, reordered.BEHIND_ALL))
         try:
@@ -83,10 +86,10 @@ class Listing:
         test = self.tests.get(name)
         return isinstance(test, pytest.Item) and not scopes.group(test) and test not in self.groups(independent=True)
 
-    def rows(self, ordered: dict[pytest.Item, str], independent: bool, divides_classes: bool):
+    def rows(self, tests: dict[str, object], ordered: dict[pytest.Item, str], independent: bool, divides_classes: bool):
         known, files = scopes.Scopes(), {}
         sizes = Counter(map(scopes.class_name, self.items()) if divides_classes else ())
-        for name, test in self.tests.items():
+        for name, test in tests.items():
             if isinstance(test, Stand):
                 row = {"item": name, "file": test.file, "line": test.line, "scope": "function", "class": "", "mark": ""}
                 row["skipped"] = test.skipped

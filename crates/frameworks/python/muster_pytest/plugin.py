@@ -318,14 +318,13 @@ class Plugin:
         groups = {} if failed or self.whole else listing.groups(independent, divides)
         capture.flush()
         listener.send(listing.header(self.wishes) | more | {"whole": self.whole, "printed_bytes": os.fstat(1).st_size})
-        tests = 0
-        if not failed:
-            tests = len(listing.tests)
-            listener.send_rows(listing.rows(groups, independent, divides))
+        # pytest reports skipped modules even if nothing runs.
+        tests = listing.skipped_modules() if failed else listing.tests
+        listener.send_rows(listing.rows(tests, groups, independent, divides))
         problems = list(listing.problems()) if failed else []
         for problem in problems:
             listener.send(problem)
-        message = {"type": "done", "items": tests, "problems": len(problems), "deselected": listing.deselected}
+        message = {"type": "done", "items": len(tests), "problems": len(problems), "deselected": listing.deselected}
         listener.finish({**message, "fork": not (failed or why), "why": why})
 
     def join(self, session):

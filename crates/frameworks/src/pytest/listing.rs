@@ -29,8 +29,11 @@ impl Listing {
     /// could not be loaded counts as a failed test.
     pub fn is_loaded(&self) -> bool {
         let End::Done(done) = &self.end else { return false };
+        if done.problems == 0 {
+            return true;
+        }
         let items: BTreeSet<&str> = self.items.iter().map(|item| item.item.as_str()).collect();
-        done.problems == 0 || self.problems.iter().all(|problem| items.contains(problem.item.as_str()))
+        self.problems.iter().all(|problem| items.contains(problem.item.as_str()))
     }
 }
 

@@ -71,14 +71,12 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
         Ok(listing) => {
             tell_printed(reports, &loaded.printed, listing.header.printed_bytes);
             loaded.printed.skip();
+            let will_run = listing.is_loaded() && !listing.items.is_empty();
             // The suite may have started a server or made files, which the workers would meet.
-            if !stays
-                && !listing.items.is_empty()
-                && tokio::time::timeout(LISTER_END_WAIT_MAX, &mut loaded.ended).await.is_err()
-            {
+            if !stays && will_run && tokio::time::timeout(LISTER_END_WAIT_MAX, &mut loaded.ended).await.is_err() {
                 reports.tell(Event::Say("WARNING pytest did not end after it had listed the tests, and was killed"));
             }
-            follow.loaded = (stays || listing.items.is_empty()).then_some(loaded);
+            follow.loaded = (stays || !will_run).then_some(loaded);
             Ok(Collected { listing, took: began.elapsed(), on: None })
         }
         Err(stopped) => {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use muster_frameworks::pytest::listing::Problem;
+use muster_frameworks::pytest::listing::{Item, Problem};
 use muster_frameworks::pytest::names;
 use muster_proto::v1::{AttemptReport, Expectation, Outcome, TaskResult, TaskRow};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
@@ -47,9 +47,20 @@ pub(super) fn test_case(row: &TaskRow, item: &str, output: Option<&[u8]>, style:
 
 /// Returns the `testcase` for a part of the suite that could not be loaded.
 pub(super) fn not_loaded(problem: &Problem, style: &Style) -> TestCase {
-    let (classname, name) = names::junit_names(&problem.item);
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
     status.set_message(NOT_LOADED).set_description(names::xml(&console::strip_ansi_codes(&problem.text)));
+    without_run(&problem.item, status, style)
+}
+
+/// Returns the `testcase` for a module that was skipped in a suite that could not be loaded.
+pub(super) fn skipped_module(module: &Item, style: &Style) -> TestCase {
+    let mut status = TestCaseStatus::skipped();
+    status.set_message("collection skipped").set_description(names::xml(&module.skipped));
+    without_run(&module.item, status, style)
+}
+
+fn without_run(item: &str, status: TestCaseStatus, style: &Style) -> TestCase {
+    let (classname, name) = names::junit_names(item);
     let mut test = TestCase::new(name, status);
     test.set_classname(names::xml(&prefixed(&style.options.prefix, &classname))).set_time(Duration::ZERO);
     test
