@@ -22,11 +22,13 @@ from muster_pytest import gathering, limits
 if TYPE_CHECKING:
     import pytest
 
+    from muster_pytest.sequence import Sequence
+
 # Tests may replace these.
 _open, _close, _rename, _unlink, _listdir, _access = os.open, os.close, os.rename, os.unlink, os.listdir, os.access
 _getpid, _poll, _usage, _FileIO = os.getpid, select.poll, resource.getrusage, io.FileIO
 _stat, _kill, _clock = os.stat, os.kill, time.clock_gettime
-POLL_MS = 20
+POLL_MS, FIRST_POLL_MS = 20, 2
 PREFIX, MADE, STUCK, SINGLE = "fixture-", ".made", "stuck-", "single-"
 
 
@@ -59,6 +61,20 @@ class Copy:
         self.path = f"{directory}/{self.prefix}{_getpid()}"
         # Plugins keep their workers apart, and so does a fixture that asks for its worker.
         self.may_be_shared = gathering.is_own(fixture.func) and "worker_id" not in fixture.argnames
+
+    def let_first_begin(self, sequence: Sequence, first: pytest.Item) -> None:
+        """If only one copy can exist, its runner gets all tests. Only the runner of the `first` test then has pytest's order."""
+        if not (self.may_be_shared and sequence.has_just_begun_later() and self.name in getattr(first, "fixturenames", ())):
+            return
+        lead_ms = 0
+        for _ in range(limits.COPY_FIRST_WAIT_MS // FIRST_POLL_MS):
+            if lead_ms >= limits.COPY_HEAD_START_MS or sequence.board.has_ended(0) or self.has_been_made():
+                return
+            is_on_its_way = sequence.board.is_running(0) and not self.others()
+            lead_ms = 0 if is_on_its_way else lead_ms + FIRST_POLL_MS
+            _poll().poll(FIRST_POLL_MS)
+
+    def begin(self) -> None:
         self.began = _clock(time.CLOCK_MONOTONIC)
         self.contacts = outside_contacts() if self.may_be_shared else set()
         with contextlib.suppress(OSError):

@@ -123,9 +123,8 @@ class Databases:
 
     def wait_for_first(self, database: Database) -> None:
         """Lets the runner with the first tests connect first, so that all tests can run in pytest's order."""
-        context, sequence = self.runner.context, self.runner.checks.sequence
-        is_early = len(sequence.ran) == 1 and not sequence.is_in_order() and not self.allowed
-        if is_early and self.may_give_way and context.only_worker and f"gw{context.slot}" not in str(database):
+        is_early = self.runner.checks.sequence.has_just_begun_later() and not self.allowed
+        if is_early and self.may_give_way and f"gw{self.runner.context.slot}" not in str(database):
             wait_until(lambda: self.ports.peers.count(self.ports.descriptor, ANY_DATABASE) > 0)
 
     def can_interrupt(self) -> bool:

@@ -63,7 +63,8 @@ class Scoreboard:
     def has_ended(self, position: int) -> bool:
         return self.seconds[position] > 0
 
-    def may_crash(self, position: int) -> bool:
+    def is_running(self, position: int) -> bool:
+        """Also true if it has ended its process."""
         return self.seconds[position] == RUNNING
 
     def estimate(self, positions: Iterable[int]) -> float:

@@ -141,11 +141,15 @@ class Sequence:
             chosen = [*self.sample.before(end, {positions[0] for positions in self.files.values()})]
             chosen += self.sample.company_before(end) if wide else ()
             missing.update(position for position in chosen if position >= begin)
-        return [self.names[position] for position in sorted(missing) if not self.board.may_crash(position)]
+        return [self.names[position] for position in sorted(missing) if not self.board.is_running(position)]
 
     def is_in_order(self) -> bool:
         """Whether the last test ran behind all earlier tests, and no others."""
         return self.last == self.highest < len(self.ran) and file_of(self.names[self.last]) not in self.interrupted
+
+    def has_just_begun_later(self) -> bool:
+        """Whether this is the first test of this process, while another process here has the first tests of the suite."""
+        return self.only_worker and len(self.ran) == 1 and not self.is_in_order()
 
     def had_right_tests(self, name: str, start_s: float) -> bool:
         """Whether a check of the last test would repeat no tests but those that ran before it."""

@@ -60,6 +60,35 @@ def test_setup_that_waits_for_ever_gives_way(suite, keeper):
     assert second.until("result")["outcome"] == "elsewhere"
 
 
+RACE = """
+import os, pytest
+def pytest_configure(config):
+    limits = config.pluginmanager.get_plugin("muster").greet.__globals__["copies"].limits
+    limits.COPY_FIRST_WAIT_MS = limits.COPY_HEAD_START_MS = 600_000
+def pytest_runtest_setup(item):
+    open("gate").read() if item.name == "test_0" else open("arrived", "w").close()
+@pytest.fixture(scope="session")
+def shop(): os.mkdir("shop")
+"""
+
+
+@pytest.mark.parametrize(("first_test", "outcome"), [("(shop): pass", "elsewhere"), ("(): pass", "passed")])
+def test_first_tests_get_the_only_copy(suite, keeper, first_test, outcome):
+    root = suite(conftest=RACE, test_a=f"def test_0{first_test}\ndef test_1(shop): pass\n")
+    for name in ("gate", "arrived"):
+        os.mkfifo(root / name)
+    names = keeper.load(env={"MUSTER_ONLY_WORKER": "1"})
+    first = begin(keeper, 0, names[0])
+    with open(root / "gate", "w"):
+        second = begin(keeper, 1, names[1])
+        (root / "arrived").read_text()
+        if outcome == "passed":
+            # It does not wait for a test that needs no copy.
+            assert second.until("result")["outcome"] == outcome
+    assert first.until("result")["outcome"] == "passed"
+    assert outcome == "passed" or second.until("result")["outcome"] == outcome
+
+
 def test_parameter_may_be_the_reason_of_a_skip(suite, keeper):
     assert second_result(suite, keeper, "pytest.skip('no mysql')", more=", params=[1, 2]")["outcome"] == "skipped"
 
