@@ -376,6 +376,8 @@ class Plugin:
         runner.guard(words)
         runner.connection = self.connection
         self.connection.greet = runner.greet
+        # Even if it was told to stop: by this the keeper knows that the suite is loaded.
+        runner.want()
         return runner
 
     # A test.

@@ -127,8 +127,11 @@ class Runner:
         while not self.knows_more() and self.hear(0):
             pass
         if not (self.wanting or self.knows_more()):
-            self.connection.send({"type": "want", "items": limits.AHEAD_MAX, "ordered": self.checks.sequence.ordered()})
-            self.wanting = True
+            self.want()
+
+    def want(self) -> None:
+        self.connection.send({"type": "want", "items": limits.AHEAD_MAX, "ordered": self.checks.sequence.ordered()})
+        self.wanting = True
 
     def knows_more(self):
         """What comes next is known: a test, or nothing."""
