@@ -159,7 +159,7 @@ impl Worker {
             Told::Leases(leases) => {
                 let tokens = leases.leases.iter().map(|lease| lease.token).collect();
                 leases.leases.into_iter().for_each(|lease| self.begin(&lease));
-                self.say(Said::Started(Started { tokens, doubtful: Vec::new() })).await
+                self.say(Said::Started(Started { tokens, ..Started::default() })).await
             }
             Told::ReportsDone(done) => {
                 if let Some((since, count)) = self.unacknowledged.remove(&done.seq) {

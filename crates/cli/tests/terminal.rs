@@ -80,6 +80,34 @@ fn failure_is_shown_while_it_waits_for_its_check() {
     assert!(code == Some(1) && text.contains("1 passed + 1 failed"), "{text:?}");
 }
 
+/// The second slot cannot make the fixture, so its test waits for the first slot.
+#[test]
+fn test_that_waits_for_another_slot_is_not_shown_as_running() {
+    let conftest = "import os, pytest\n@pytest.fixture(scope='session', autouse=True)\ndef work():\n    \
+        if 'later' in os.environ['PYTEST_CURRENT_TEST']: open('made').read()\n    \
+        os.mkdir('work')\n";
+    let (first, later) = ("def test_first(): open('gate').read()", "def test_later(): open('last').read()");
+    let files = [("conftest.py", conftest), ("test_a.py", first), ("test_b.py", later)];
+    let Some(suite) = Suite::new(&files) else { return };
+    for name in ["made", "gate", "last"] {
+        suite.sandbox.fifo(name);
+    }
+    let line = format!("run --slots 2 --color never --python {}", suite.python.display());
+    let terminal = Terminal::start(&suite.sandbox, &line);
+    let shows = |name: &str, hidden: &str| {
+        let text = terminal.text();
+        let regions: Vec<&str> = text.split(" of 2").collect();
+        regions.iter().rev().nth(1).is_some_and(|region| region.contains(name) && !region.contains(hidden))
+    };
+    until(|| suite.sandbox.path("work").exists() && shows("test_later", "failed"), || terminal.text());
+    suite.sandbox.release("made");
+    until(|| shows("test_first", "test_later"), || terminal.text());
+    suite.sandbox.release("gate");
+    until(|| shows("test_later", "test_first"), || terminal.text());
+    suite.sandbox.release("last");
+    assert_eq!(terminal.wait().0, Some(0));
+}
+
 #[test]
 fn disabled_colours_write_no_escapes() {
     let sandbox = Sandbox::new();

@@ -327,6 +327,9 @@ impl<'a> Session<'a> {
             keeper_event::Kind::Started(started) if started.doubtful => {
                 self.feed(Input::Doubtful { token: started.token })
             }
+            keeper_event::Kind::Started(started) if started.postponed => {
+                self.feed(Input::Postponed { token: started.token })
+            }
             keeper_event::Kind::Started(started) => self.feed(Input::Started { token: started.token }),
             keeper_event::Kind::Exited(exited) if exited.cause() == StopCause::NotStarted => {
                 self.feed(Input::NotStarted { token: exited.token });

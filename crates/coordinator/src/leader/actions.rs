@@ -66,7 +66,7 @@ impl MainLoop {
                     self.shared.running.started(task.run, token, attempt);
                 }
             }
-            Notice::Reported(attempts) => self.shared.running.ended(attempts.into_iter()),
+            Notice::Reported(attempts) | Notice::Postponed(attempts) => self.shared.running.ended(attempts.into_iter()),
             Notice::ReportsCut { session, count } => {
                 tracing::warn!(session, count, "a worker's reports were over the size limit and were cut");
             }

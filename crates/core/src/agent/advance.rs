@@ -123,6 +123,7 @@ impl Agent {
         for (token, given) in self.book.announce(until_ms) {
             started.tokens.push(token);
             started.doubtful.extend(given.doubtful.then_some(token));
+            started.postponed.extend(given.postponed.then_some(token));
         }
         if !started.tokens.is_empty() {
             self.send(Kind::Started(started));

@@ -36,6 +36,8 @@ pub(super) struct HeldLease {
     pub(super) stopped_as: Option<Outcome>,
     /// The attempt has failed, and gets a check.
     pub(super) doubtful: bool,
+    /// The attempt waits for another process, which will start it again.
+    pub(super) postponed: bool,
 }
 
 /// Progress of a granted lease.
@@ -105,6 +107,7 @@ impl LeaseTable {
             stage: Stage::Waiting,
             stopped_as: None,
             doubtful: false,
+            postponed: false,
         };
         self.held_tokens.remove(&lease.token);
         self.given.insert(lease.token, given);
@@ -165,12 +168,29 @@ impl LeaseTable {
         self.unannounced.clone_from(&self.running);
     }
 
-    /// Notes that the attempt of a waiting lease has started.
+    /// Notes that the attempt of a waiting or postponed lease has started.
     pub(super) fn start(&mut self, token: u64, now_ms: u64) {
-        if let Some(given) = self.given.get_mut(&token).filter(|given| given.stage == Stage::Waiting) {
-            given.stage = Stage::Running { since_ms: now_ms };
-            self.running.insert((now_ms, token));
-            self.unannounced.insert((now_ms, token));
+        let Some(given) = self.given.get_mut(&token) else { return };
+        match given.stage {
+            Stage::Waiting => {}
+            Stage::Running { since_ms } if given.postponed => {
+                self.running.remove(&(since_ms, token));
+                self.unannounced.remove(&(since_ms, token));
+            }
+            Stage::Running { .. } | Stage::Ended => return,
+        }
+        (given.stage, given.postponed) = (Stage::Running { since_ms: now_ms }, false);
+        self.running.insert((now_ms, token));
+        self.unannounced.insert((now_ms, token));
+    }
+
+    /// Notes that a running attempt waits again, so that this is announced. A doubtful one is known to wait.
+    pub(super) fn postpone(&mut self, token: u64) {
+        if let Some(HeldLease { stage: Stage::Running { since_ms }, doubtful: false, postponed, .. }) =
+            self.given.get_mut(&token)
+        {
+            *postponed = true;
+            self.unannounced.insert((*since_ms, token));
         }
     }
 

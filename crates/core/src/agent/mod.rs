@@ -52,6 +52,11 @@ pub enum Input {
         /// Token of its lease.
         token: u64,
     },
+    /// The attempt waits for another process, which will start it again.
+    Postponed {
+        /// Token of its lease.
+        token: u64,
+    },
     /// All processes of the attempt have exited; its report follows.
     Exited {
         /// Token of its lease.
@@ -216,6 +221,7 @@ impl Agent {
             Input::KeeperReady => self.keeper_ready(),
             Input::Started { token } => self.started(now_ms, token),
             Input::Doubtful { token } => self.book.doubt(token),
+            Input::Postponed { token } => self.book.postpone(token),
             Input::Exited { token, wall_us } => self.exited(token, wall_us),
             Input::NotStarted { token } => self.not_started(now_ms, token),
             Input::Report(report) => self.report(now_ms, report),

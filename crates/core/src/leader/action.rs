@@ -58,6 +58,8 @@ pub enum Notice {
     Disconnected { session: u64 },
     /// Attempts have started; each is a token and a task. The `doubtful` tokens have failed, and get a check.
     Started { session: u64, worker: Arc<str>, attempts: Vec<(u64, TaskRef)>, doubtful: BTreeSet<u64> },
+    /// Attempts that had started wait again; each is a run and a token.
+    Postponed(Vec<(u64, u64)>),
     /// Attempts have ended; each is a run and a token.
     Reported(Vec<(u64, u64)>),
     /// Reports were over the size limit, and were shortened.

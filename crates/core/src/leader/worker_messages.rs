@@ -75,6 +75,11 @@ impl<C: Caller> Leader<C> {
         attempts.iter().for_each(|(token, _)| self.recalls.started(session, *token));
         self.plan_due |= !attempts.is_empty();
         let doubtful = started.doubtful.iter().copied().collect();
+        let postponed: BTreeSet<_> = started.postponed.iter().collect();
+        let (waiting, attempts): (Vec<_>, _) = attempts.into_iter().partition(|(token, _)| postponed.contains(token));
         self.notify(Notice::Started { session, worker: Arc::clone(&known.name), attempts, doubtful });
+        if !waiting.is_empty() {
+            self.notify(Notice::Postponed(waiting.into_iter().map(|(token, task)| (task.run, token)).collect()));
+        }
     }
 }

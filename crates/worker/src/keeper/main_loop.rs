@@ -326,8 +326,12 @@ impl Keeper {
         match self.spawn(slot, &start, again) {
             Ok(launched) => {
                 let pid = launched.pid;
-                let started =
-                    KeeperStarted { token: start.token, pid: pid.unsigned_abs(), slot: slot as u32, doubtful: false };
+                let started = KeeperStarted {
+                    token: start.token,
+                    pid: pid.unsigned_abs(),
+                    slot: slot as u32,
+                    ..Default::default()
+                };
                 self.slots[slot].attempt = Some(Attempt::new(start, pid, self.next_order, began_us, wall_ms));
                 self.slots[slot].launched = Some(launched);
                 self.next_order += 1;

@@ -153,7 +153,7 @@ impl FakeWorker {
     }
 
     pub async fn started(&self, tokens: Vec<u64>) {
-        self.say(Said::Started(Started { tokens, doubtful: Vec::new() })).await;
+        self.say(Said::Started(Started { tokens, ..Started::default() })).await;
     }
 
     /// Sends a heartbeat, and waits for the echo.

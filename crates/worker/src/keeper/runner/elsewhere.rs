@@ -5,7 +5,7 @@
 use std::io;
 
 use muster_frameworks::runner_protocol::TestResult;
-use muster_proto::v1::Start;
+use muster_proto::v1::{KeeperStarted, Start, keeper_event};
 
 use super::super::state::{Keeper, Now, Slot};
 use super::waiting::run_of;
@@ -53,6 +53,8 @@ impl Keeper {
         if current.revoked {
             self.runners.revoked.insert(result.token);
         }
+        let postponed = KeeperStarted { token: result.token, postponed: true, ..KeeperStarted::default() };
+        self.link.push(keeper_event::Kind::Started(postponed))?;
         let isolate = !self.is_of_suite(&current.start);
         self.wait_again(vec![Start { isolate, ..current.start }])
     }

@@ -227,7 +227,7 @@ impl Keeper {
         }
         runner.catch_up.note_start(&start);
         let started =
-            KeeperStarted { token, pid: process.pid.unsigned_abs(), slot: slot_number as u32, doubtful: false };
+            KeeperStarted { token, pid: process.pid.unsigned_abs(), slot: slot_number as u32, ..Default::default() };
         runner.current.push_back(Current { start, started_us, started_wall_ms, until_ms, revoked, told: None });
         limit(runner, process, now);
         self.link.push(keeper_event::Kind::Started(started))
