@@ -15,11 +15,14 @@ import signal
 import sys
 import time
 import zlib
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import gathering, limits
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     import pytest
 
     from muster_pytest.sequence import Sequence
@@ -62,15 +65,20 @@ class Copy:
         # Plugins keep their workers apart, and so does a fixture that asks for its worker.
         self.may_be_shared = gathering.is_own(fixture.func) and "worker_id" not in fixture.argnames
 
-    def let_first_begin(self, sequence: Sequence, first: pytest.Item) -> None:
-        """If only one copy can exist, its runner gets all tests. Only the runner of the `first` test then has pytest's order."""
-        if not (self.may_be_shared and sequence.has_just_begun_later() and self.name in getattr(first, "fixturenames", ())):
+    def let_first_begin(self, sequence: Sequence, tests: Iterable[object]) -> None:
+        """If only one copy can exist, its runner gets all tests. Only the runner of the first ones then has pytest's order."""
+        if not (self.may_be_shared and sequence.has_just_begun_later()):
             return
-        lead_ms = 0
+        earliest = enumerate(islice(tests, min(sequence.last, limits.COPY_FIRST_TESTS_MAX)))
+        first = next((position for position, test in earliest if self.name in getattr(test, "fixturenames", ())), None)
+        if first is None:
+            return
+        board, lead_ms = sequence.board, 0
         for _ in range(limits.COPY_FIRST_WAIT_MS // FIRST_POLL_MS):
-            if lead_ms >= limits.COPY_HEAD_START_MS or sequence.board.has_ended(0) or self.has_been_made():
+            if lead_ms >= limits.COPY_HEAD_START_MS or board.has_ended(first) or self.has_been_made():
                 return
-            is_on_its_way = sequence.board.is_running(0) and not self.others()
+            # The first tests need not be a part of this run.
+            is_on_its_way = (board.is_running(0) or board.has_ended(0)) and not self.others()
             lead_ms = 0 if is_on_its_way else lead_ms + FIRST_POLL_MS
             _poll().poll(FIRST_POLL_MS)
 

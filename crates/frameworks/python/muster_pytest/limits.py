@@ -78,8 +78,9 @@ PORT_WAIT_SHARE = 0.1
 DATABASE_WAIT_MS = 500
 # A test that was refused a database is interrupted if it goes on for so long.
 DATABASE_REFUSED_S = 2.0
-# How long a runner waits for the one with the first test to begin a session fixture, and how far that one may get ahead.
-COPY_FIRST_WAIT_MS = 500
+# If one of so many first tests needs a session fixture: how long other runners wait for it to begin, and how far it may get ahead.
+COPY_FIRST_TESTS_MAX = 20
+COPY_FIRST_WAIT_MS = 250
 COPY_HEAD_START_MS = 50
 # After a session fixture has failed: how long to wait whether another runner's setup of it works.
 COPY_WAIT_MS = 300_000

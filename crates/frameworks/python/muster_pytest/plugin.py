@@ -402,7 +402,7 @@ class Plugin:
         if not self.whole and self.context.directory and copies.is_same_everywhere(fixturedef, runner.item):
             copy = copies.Copy(self.context.directory, fixturedef)
             if runner.has_others:
-                copy.let_first_begin(runner.checks.sequence, next(iter(runner.tests.values())))
+                copy.let_first_begin(runner.checks.sequence, runner.tests.values())
             began = _monotonic()
             copy.begin()
             if runner.has_others and copy.is_taken():

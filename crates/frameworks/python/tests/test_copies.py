@@ -17,10 +17,10 @@ def test_1(shop): pass
 """
 
 
-def begin(keeper, slot, name):
+def begin(keeper, slot, *names):
     runner = keeper.fork(slot, 2)
     runner.until("want")
-    runner.give(name, others=True)
+    runner.give(*names, others=True)
     runner.channel.send("drained")
     return runner
 
@@ -66,26 +66,28 @@ def pytest_configure(config):
     limits = config.pluginmanager.get_plugin("muster").greet.__globals__["copies"].limits
     limits.COPY_FIRST_WAIT_MS = limits.COPY_HEAD_START_MS = 600_000
 def pytest_runtest_setup(item):
-    open("gate").read() if item.name == "test_0" else open("arrived", "w").close()
+    if item.name == "test_0": open("gate").read()
+    if item.name == "test_later": open("arrived", "w").close()
 @pytest.fixture(scope="session")
 def shop(): os.mkdir("shop")
 """
 
 
-@pytest.mark.parametrize(("first_test", "outcome"), [("(shop): pass", "elsewhere"), ("(): pass", "passed")])
-def test_first_tests_get_the_only_copy(suite, keeper, first_test, outcome):
-    root = suite(conftest=RACE, test_a=f"def test_0{first_test}\ndef test_1(shop): pass\n")
+@pytest.mark.parametrize(("earlier", "outcome"), [(["shop"], "elsewhere"), (["", "shop"], "elsewhere"), ([""], "passed")])
+def test_first_tests_get_the_only_copy(suite, keeper, earlier, outcome):
+    tests = "".join(f"def test_{at}({fixture}): pass\n" for at, fixture in enumerate(earlier))
+    root = suite(conftest=RACE, test_a=tests + "def test_later(shop): pass\n")
     for name in ("gate", "arrived"):
         os.mkfifo(root / name)
     names = keeper.load(env={"MUSTER_ONLY_WORKER": "1"})
-    first = begin(keeper, 0, names[0])
+    first = begin(keeper, 0, *names[:-1])
     with open(root / "gate", "w"):
-        second = begin(keeper, 1, names[1])
+        second = begin(keeper, 1, names[-1])
         (root / "arrived").read_text()
         if outcome == "passed":
-            # It does not wait for a test that needs no copy.
+            # It does not wait for tests that need no copy.
             assert second.until("result")["outcome"] == outcome
-    assert first.until("result")["outcome"] == "passed"
+    assert {first.until("result")["outcome"] for _ in earlier} == {"passed"}
     assert outcome == "passed" or second.until("result")["outcome"] == outcome
 
 
