@@ -82,7 +82,7 @@ fn failure_is_shown_while_it_waits_for_its_check() {
 
 /// The second slot cannot make the fixture, so its test waits for the first slot.
 #[test]
-fn test_that_waits_for_another_slot_is_not_shown_as_running() {
+fn postponed_test_is_not_shown_as_running() {
     let conftest = "import os, pytest\n@pytest.fixture(scope='session', autouse=True)\ndef work():\n    \
         if 'later' in os.environ['PYTEST_CURRENT_TEST']: open('made').read()\n    \
         os.mkdir('work')\n";
@@ -94,6 +94,7 @@ fn test_that_waits_for_another_slot_is_not_shown_as_running() {
     }
     let line = format!("run --slots 2 --color never --python {}", suite.python.display());
     let terminal = Terminal::start(&suite.sandbox, &line);
+    // Looks at the last region that is drawn completely.
     let shows = |name: &str, hidden: &str| {
         let text = terminal.text();
         let regions: Vec<&str> = text.split(" of 2").collect();
