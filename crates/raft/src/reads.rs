@@ -95,23 +95,27 @@ impl Confirming {
 
     async fn confirm(&mut self) -> Result<u64, ReadError> {
         let limit = Duration::from_millis(READ_INDEX_MS_MAX);
-        let confirmed = tokio::time::timeout(limit, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
-        let confirmed = confirmed.map_err(|_| ReadError::Unconfirmed("a majority did not answer in time".into()))?;
-        match confirmed {
-            Ok(linearizer) => Ok(linearizer.read_log_id().index()),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => {
-                let (Some(id), Some(node)) = (to.leader_id, to.leader_node) else { return Err(ReadError::NoLeader) };
-                // A leader that hangs closes no connection, and all later reads would wait behind this one.
-                let mut metrics = self.raft.server_metrics();
-                let replaced = metrics.wait_until(|now| now.current_leader.is_some_and(|leader| leader != id));
-                tokio::select! {
-                    biased;
-                    answer = self.ask_leader(id, node) => answer,
-                    Ok(_) = replaced => Box::pin(self.confirm()).await,
-                }
+        let mut metrics = self.raft.server_metrics();
+        loop {
+            let before = metrics.borrow_watched().vote;
+            let confirmed = tokio::time::timeout(limit, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
+            let late = |_| ReadError::Unconfirmed("a majority did not answer in time".into());
+            let to = match confirmed.map_err(late)? {
+                Ok(linearizer) => return Ok(linearizer.read_log_id().index()),
+                Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => to,
+                Err(RaftError::APIError(other)) => return Err(ReadError::Unconfirmed(other.to_string())),
+                Err(RaftError::Fatal(_)) => return Err(ReadError::ShuttingDown),
+            };
+            let (Some(id), Some(node)) = (to.leader_id, to.leader_node) else { return Err(ReadError::NoLeader) };
+            // A leader that hangs closes no connection, and all later reads would wait behind this one.
+            // In a hand-over, `id` is the successor while the old leader still counts, so only a new vote is news.
+            let replaced =
+                metrics.wait_until(|now| now.vote != before && now.current_leader.is_some_and(|leader| leader != id));
+            tokio::select! {
+                biased;
+                answer = self.ask_leader(id, node) => return answer,
+                Ok(_) = replaced => {}
             }
-            Err(RaftError::APIError(other)) => Err(ReadError::Unconfirmed(other.to_string())),
-            Err(RaftError::Fatal(_)) => Err(ReadError::ShuttingDown),
         }
     }
 
