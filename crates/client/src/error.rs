@@ -1,5 +1,6 @@
 //! Client errors. Every error names the coordinator and the request.
 
+use std::error::Error as _;
 use std::time::Duration;
 
 use muster_proto::{RETRY_ELSEWHERE, RETRY_PUSHBACK};
@@ -102,6 +103,10 @@ pub enum SubmitError {
 
 /// Returns the message of a status, with its code if the message alone is not clear.
 fn describe(status: &Status) -> String {
+    // Only an error of the connection has a source. Its own message is "transport error" or "http2 error".
+    if let Some(cause) = std::iter::successors(status.source(), |&error| error.source()).last() {
+        return format!("the connection failed: {cause}");
+    }
     match (status.message(), status.code()) {
         ("", code) => code.description().to_owned(),
         (message, Code::Unavailable) => format!("the coordinator is unavailable: {message}"),
@@ -210,6 +215,16 @@ mod tests {
         let silent = std::io::Error::from(std::io::ErrorKind::TimedOut);
         assert!(!ClientError::Connect { endpoint: address, source: silent.into() }.is_refused());
         assert!(!call(Code::Unavailable, "x").is_refused());
+    }
+
+    #[tokio::test]
+    async fn broken_connection_is_named() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("bound").to_string();
+        let client = crate::Client::connect_tcp(&address, &crate::Access::default()).await.expect("it listens");
+        let (answer, ()) = tokio::join!(client.status(), async { drop(listener) });
+        let text = answer.expect_err("nobody answers").to_string();
+        assert!(text.contains("the connection failed: ") && !text.contains("transport error"), "{text}");
     }
 
     #[test]
