@@ -124,7 +124,7 @@ impl<'a> Session<'a> {
             match action {
                 Action::Send(message) => {
                     if !self.say(uplink, message) {
-                        tracing::warn!("the coordinator does not read what this worker sends: reconnecting");
+                        tracing::warn!("the stream to the coordinator is closed or full: reconnecting");
                         self.outputs.forget();
                         uplink.redial();
                         self.feed(Input::Disconnected);
