@@ -362,6 +362,17 @@ fn worker_death_kills_runner_trees() {
     wait_gone(runner);
 }
 
+/// The test was reserved for a runner that never came, so it waits again after the worker's death.
+#[test]
+fn suite_is_not_loaded_for_a_dead_worker() {
+    let mut keeper = keeper(1, "stuck");
+    keeper.begin(Start { isolate: true, ..test(&keeper, 1, "pass") });
+    let asked = wait_for("the order to fork", || keeper.template_output().filter(|printed| !printed.is_empty()));
+    keeper.hang_up();
+    assert!(keeper.wait().success());
+    assert_eq!(keeper.template_output(), Some(asked));
+}
+
 #[test]
 fn unleased_suite_ends_and_reloads() {
     let mut keeper = Keeper::start_fenced(1);

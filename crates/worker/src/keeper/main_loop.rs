@@ -234,7 +234,6 @@ impl Keeper {
     /// Handles the loss of the worker: the leases are not renewed, and results are not sent.
     fn abandon(&mut self, now: Now) {
         self.abandoned = true;
-        drop(self.take_waiting());
         self.attempts_mut().for_each(|attempt| attempt.forsake(now.monotonic_ms));
     }
 
@@ -291,6 +290,11 @@ impl Keeper {
     }
 
     fn start_queued(&mut self, now: Now) -> io::Result<()> {
+        if self.abandoned {
+            // Killed runners still return tests. A suite loaded for them would delay the farewell.
+            drop(self.take_waiting());
+            return Ok(());
+        }
         if !self.unspooled.is_empty() || now.boottime_ms >= self.until_ms {
             return Ok(());
         }
