@@ -27,6 +27,7 @@ const LATER: [u128; LOG_ENTRY_FORMAT as usize - 1] = [
     0x4b6adda3c05960b39cfbafc1eab8efd7,
     0xeeafc4a08ec332c19a5b67ba40bc69cf,
     0xe638fa9e48d62f71e1b28b4fb640e481,
+    0x58334e26fffe51c52e5fd18180f2b284,
 ];
 
 /// Combines the checksums of the states after each entry.

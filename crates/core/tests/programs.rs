@@ -142,3 +142,20 @@ fn program_goes_where_all_its_tests_fit() {
     });
     assert_eq!([plain, able].map(|session| grant(&mut world, &[session])), [0, 2]);
 }
+
+#[test]
+fn lost_program_returns_whole_from_format_ten() {
+    for (format, is_whole) in [(9, false), (10, true)] {
+        let runner = Some(RunnerSpec { programs: vec![TestProgram::default()], ..Default::default() });
+        let mut options = RunOptions { runner, infra_retries: 1, ..Default::default() };
+        (options.retry_backoff_ms, options.retry_backoff_ms_max) = (100, 10_000);
+        let mut world = World { format, ..World::with_run(options, (0..30).map(|at| task((0, at))).collect()) };
+        let lost = worker(&mut world, "a", 100);
+        assert_eq!(grant(&mut world, &[lost]), 30);
+        let other = worker(&mut world, "b", 100);
+        world.lose(lost, false).expect("lost");
+        let due_ms = world.state.next_wakeup_ms().expect("a backoff");
+        world.pass_time_ms(due_ms - world.state.log_time().us() / 1_000);
+        assert_eq!(grant(&mut world, &[other]) == 30, is_whole, "{format}");
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use muster_proto::outcome::Class;
 use muster_proto::v1::{Outcome, TaskRef};
 
 use super::Context;
@@ -14,6 +15,8 @@ use crate::state::{Phase, State, Suspicion, Task};
 
 /// First format of log entries in which a failure that nobody can confirm is retried.
 const RETRIES_UNCONFIRMED: u32 = 7;
+/// First format of log entries in which the lost tests of a framework return together.
+const LOST_TOGETHER: u32 = 10;
 
 /// An attempt whose lease was freed and whose report is kept.
 pub(super) struct Ended {
@@ -95,6 +98,9 @@ impl State {
             result: suspicion.result,
             may_wait: context.format >= RETRIES_UNCONFIRMED || task.fit().is_some_and(|fit| self.has_witness(fit)),
         });
+        // Tests that return one by one would be divided among several processes, in a random order.
+        let returns_together =
+            context.format >= LOST_TOGETHER && outcome.class() == Some(Class::Infra) && run.options().runner.is_some();
         Facts {
             outcome,
             worker,
@@ -106,7 +112,7 @@ impl State {
             may_confirm: unconfirmed.is_none() && self.is_in_doubt(at, worker, outcome),
             circuit_refuses: self.refuses_retry(at, outcome),
             share_spent: !task.retried && run.retries_left() == 0 && !planted::is(Bug::UnboundedRetries),
-            chance: backoff::chance(at, task.granted, context.at),
+            chance: if returns_together { 0 } else { backoff::chance(at, task.granted, context.at) },
         }
     }
 
