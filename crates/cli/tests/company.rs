@@ -149,12 +149,42 @@ fn cargo_test_keeps_its_company_after_a_kill() {
 fn go_test_keeps_its_company_after_a_kill() {
     for kill in KILLS {
         let tests = format!(
-            "func TestA(t *testing.T) {{ closed = true }}\n\
-             func TestB(t *testing.T) {{ if os.Mkdir(\"$NOTED\", 0700) == nil {{\n\
-                 os.StartProcess(\"/bin/sh\", []string{{\"sh\", \"-c\", \"{kill}\"}}, &os.ProcAttr{{}}); select {{}} }} }}\n\
-             func TestC(t *testing.T) {{ if !closed {{ t.Fail() }} }}\n"
+            "func TestA(t *testing.T) {{ closed = true }}\n{}func TestC(t *testing.T) {{ if !closed {{ t.Fail() }} }}\n",
+            killing_once(kill)
         );
         let Some(done) = go(&Sandbox::new(), &tests, "--confirm-failures off") else { return };
         done.exits(0).says("3 selected");
+    }
+}
+
+/// Returns a Go test that kills with this command, the first time that it runs.
+fn killing_once(kill: &str) -> String {
+    format!(
+        "func TestKill(t *testing.T) {{ if os.Mkdir(\"$NOTED\", 0700) == nil {{\n\
+         os.StartProcess(\"/bin/sh\", []string{{\"sh\", \"-c\", \"{kill}\"}}, &os.ProcAttr{{}}); select {{}} }} }}\n"
+    )
+}
+
+#[test]
+fn rest_of_a_lost_package_runs_in_one_process() {
+    let rest: String = (0..30).map(|n| format!("func Test{n}(t *testing.T) {{}}\n")).collect();
+    let main = "func TestMain(m *testing.M) { if len(os.Args) > 2 { os.CreateTemp(\"$NOTED\", \"\") }; m.Run() }\n";
+    let sandbox = Sandbox::new();
+    let Some(done) = go(&sandbox, &format!("{main}{}{rest}", killing_once(KILLS[2])), "") else { return };
+    done.exits(0).says("31 selected = 31 passed");
+    assert_eq!(std::fs::read_dir(sandbox.path("noted")).expect("the kill has made it").count(), 1);
+}
+
+/// Each step needs the one before. The steps take time, so that one fails before the check of the one before has ended.
+#[test]
+fn chain_of_tests_passes_after_a_kill() {
+    let next = "var step int\nfunc next(t *testing.T, n int) {\n\
+                p, _ := os.StartProcess(\"/bin/sleep\", []string{\"sleep\", \"0.1\"}, &os.ProcAttr{}); p.Wait()\n\
+                if step != n { t.FailNow() }; step++ }\n";
+    let step = |n: usize| format!("func TestStep{n}(t *testing.T) {{ next(t, {n}) }}\n");
+    let tests = [next.to_owned(), step(0), killing_once(KILLS[2]), step(1), step(2), step(3)].concat();
+    for options in ["--confirm-failures off", "--confirm-failures off --fail-fast"] {
+        let Some(done) = go(&Sandbox::new(), &tests, options) else { return };
+        done.exits(0).says("5 selected = 5 passed");
     }
 }

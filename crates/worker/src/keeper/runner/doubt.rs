@@ -111,11 +111,12 @@ impl Keeper {
         open.any(|other| index_of(other) < index_of(start) && (shares || scope_of(other) == scope_of(start)))
     }
 
-    /// Returns true if more tests of this file may fail. One check for all of them repeats the file only once.
+    /// Returns true if more tests of this file or program may fail. One check for all of them repeats it only once.
     fn has_later_tests(&self, start: &Start) -> bool {
         let run = run_of(start);
         let mut open = self.runners_of(run).flat_map(held_by).chain(self.runners.suites.tests_of(run));
-        !start.confirms && !self.runners.stop_early.contains(&run) && open.any(|other| file_of(other) == file_of(start))
+        let scope = if start.company.is_empty() { file_of } else { program_of };
+        !start.confirms && !self.runners.stop_early.contains(&run) && open.any(|other| scope(other) == scope(start))
     }
 
     /// Returns true if a shared check waits only for other runners. It comes after all other tests, unless its result

@@ -14,7 +14,7 @@ use super::waiting::run_of;
 
 #[derive(Default)]
 struct Program {
-    /// Names of the tests that passed last.
+    /// Names of the tests that passed last, or wait for their check.
     passed: VecDeque<String>,
     bytes: usize,
     is_interrupted: bool,
@@ -75,7 +75,10 @@ impl Keeper {
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.is_interrupted = true,
             Outcome::Suspect if result.crash.is_empty() => program.is_interrupted = true,
             Outcome::Failed if program.is_interrupted && !is_final && !program.passed.is_empty() => {
-                return Some(program.passed.iter().cloned().collect());
+                let company = program.passed.iter().cloned().collect();
+                // A later test may need this one, and fail before its check has ended.
+                program.add(programs::of_item(&start.item).1.to_owned());
+                return Some(company);
             }
             _ => {}
         }
