@@ -83,7 +83,11 @@ impl MainLoop {
                 self.shared.running.session_ended(session);
                 self.stayed_away(session, leases);
                 let (kind, how) = if left { (NoteKind::WorkerLeft, "left") } else { (NoteKind::WorkerLost, "lost") };
-                let taken = if leases > 0 { format!("; {leases} leases were taken from it") } else { String::new() };
+                let taken = match leases {
+                    0 => String::new(),
+                    1 => "; 1 lease was taken from it".to_owned(),
+                    _ => format!("; {leases} leases were taken from it"),
+                };
                 self.tell_all(kind, format!("worker {worker} {how}: {reason}{taken}"));
             }
             Notice::Planned { leases } => tracing::trace!(leases, "planned"),
