@@ -188,3 +188,13 @@ fn chain_of_tests_passes_after_a_kill() {
         done.exits(0).says("5 selected = 5 passed");
     }
 }
+
+#[test]
+fn killed_test_is_company_for_the_next() {
+    for kill in KILLS {
+        let killed = killing_once(kill).replace("select {} }", "select {} }; closed = true");
+        let tests = format!("{killed}func TestNext(t *testing.T) {{ if !closed {{ t.Fail() }} }}\n");
+        let Some(done) = go(&Sandbox::new(), &tests, "--confirm-failures off") else { return };
+        done.exits(0).says("2 selected");
+    }
+}

@@ -135,6 +135,8 @@ pub(crate) const CATCH_UP_US_MAX: u64 = 5_000_000;
 pub(crate) const RECALL_MS: u64 = 30;
 /// Number of failures of a file that checks in the listed order must confirm before further ones are final at once.
 pub(crate) const CHECKED_FAILURES_MAX: u32 = 20;
+/// Most checks of one test after a kill. The tests of a check may kill it each time, as by running out of memory.
+pub(crate) const COMPANY_CHECKS_MAX: u32 = 3;
 /// Number of runners of a suite for each slot, after which one is replaced only if it is [`SUITE_TURN_MS`] old.
 pub(crate) const QUICK_RENEWALS_PER_SLOT: usize = 8;
 /// Time that tests wait for their run to be cancelled after the framework has ended its session. After that they are

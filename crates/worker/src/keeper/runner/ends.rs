@@ -11,7 +11,6 @@ use muster_proto::v1::{Expectation, KeeperExited, KeyValue, Outcome, StopCause, 
 use super::super::attempt::{Attempt, blank, not_started};
 use super::super::complain;
 use super::super::state::{Keeper, Now};
-use super::doubt::held_by;
 use super::process::{Current, Runner, Template};
 use super::templates::printed_to;
 use crate::limits::{RUNNER_PRINTED_BYTES_MAX, RUNNER_PROPERTIES_BYTES_MAX};
@@ -81,8 +80,8 @@ impl Keeper {
         }
         let (code, signal) = process.root_status();
         let how = how_it_ended(process);
-        if let Some(start) = held_by(&runner).next().filter(|_| process.cause() == StopCause::Unspecified) {
-            self.note_kill(start);
+        if process.cause() == StopCause::Unspecified {
+            self.note_kill(&runner);
         }
         let (told, in_flight): (Vec<Current>, Vec<Current>) =
             std::mem::take(&mut runner.current).into_iter().partition(|current| current.told.is_some());

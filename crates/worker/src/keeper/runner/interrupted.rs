@@ -1,5 +1,5 @@
 //! Programs whose process was killed from outside. Their remaining tests lack what the earlier ones had left in it, so a
-//! failure is checked among the tests that have passed.
+//! failure is checked among those.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,24 +9,57 @@ use muster_proto::limits::COMPANY_BYTES_MAX;
 use muster_proto::v1::Start;
 
 use super::super::state::Keeper;
+use super::doubt::held_by;
 use super::pick::program_of;
+use super::process::Runner;
 use super::waiting::run_of;
+use crate::limits::COMPANY_CHECKS_MAX;
 
 #[derive(Default)]
 struct Program {
-    /// Names of the tests that passed last, or wait for their check.
-    passed: VecDeque<String>,
+    /// Names of the last tests that passed, were killed, or wait for their check. Later tests may need any of them.
+    company: VecDeque<String>,
     bytes: usize,
     is_interrupted: bool,
+    /// Number of kills of each test that has not passed since.
+    kills: BTreeMap<String, u32>,
+    /// Number of checks of each test.
+    checks: BTreeMap<String, u32>,
 }
 
 impl Program {
     fn add(&mut self, name: String) {
         self.bytes += name.len();
-        self.passed.push_back(name);
+        self.company.push_back(name);
         while self.bytes > COMPANY_BYTES_MAX {
-            self.bytes -= self.passed.pop_front().map_or(self.bytes, |name| name.len());
+            self.bytes -= self.company.pop_front().map_or(self.bytes, |name| name.len());
         }
+    }
+
+    fn note_pass(&mut self, name: String) {
+        self.kills.remove(&name);
+        self.add(name);
+    }
+
+    fn note_kill(&mut self, name: String) {
+        self.is_interrupted = true;
+        *self.kills.entry(name.clone()).or_default() += 1;
+        self.add(name);
+    }
+
+    /// Returns the tests to check a failure with; `None` if there is no check.
+    fn check(&mut self, name: String) -> Option<Vec<String>> {
+        let checks = self.checks.entry(name.clone()).or_default();
+        *checks += 1;
+        // A killed test may be the cause of its kill, and would end every check.
+        let kills_max = u32::from(*checks == 1);
+        let is_safe = |other: &&String| self.kills.get(*other).is_none_or(|kills| *kills <= kills_max);
+        let company: Vec<String> = self.company.iter().filter(is_safe).cloned().collect();
+        if *checks > COMPANY_CHECKS_MAX || company.is_empty() {
+            return None;
+        }
+        self.add(name);
+        Some(company)
     }
 }
 
@@ -60,9 +93,11 @@ impl Keeper {
         self.program(start).is_some_and(|program| program.together).then(|| self.runners.interrupted.of(start))
     }
 
-    /// Notes that the runner that had this test was killed.
-    pub(super) fn note_kill(&mut self, start: &Start) {
-        self.shared_program(start).into_iter().for_each(|program| program.is_interrupted = true);
+    /// Notes that this runner was killed.
+    pub(super) fn note_kill(&mut self, runner: &Runner) {
+        let Some(program) = held_by(runner).next().and_then(|start| self.shared_program(start)) else { return };
+        program.is_interrupted = true;
+        runner.current.iter().for_each(|current| program.note_kill(name_of(&current.start)));
     }
 
     /// Notes the result of a test. Returns the tests to check it with, if it may have failed for lack of them.
@@ -71,17 +106,33 @@ impl Keeper {
         let is_final = start.confirms || result.after_tests || self.runners.suspects.has_crash(start);
         let program = self.shared_program(start)?;
         match result.outcome {
-            Outcome::Passed => program.add(programs::of_item(&start.item).1.to_owned()),
-            Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.is_interrupted = true,
-            Outcome::Suspect if result.crash.is_empty() => program.is_interrupted = true,
-            Outcome::Failed if program.is_interrupted && !is_final && !program.passed.is_empty() => {
-                let company = program.passed.iter().cloned().collect();
-                // A later test may need this one, and fail before its check has ended.
-                program.add(programs::of_item(&start.item).1.to_owned());
-                return Some(company);
-            }
+            Outcome::Passed => program.note_pass(name_of(start)),
+            Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
+            Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
+            Outcome::Failed if program.is_interrupted && !is_final => return program.check(name_of(start)),
             _ => {}
         }
         None
+    }
+}
+
+fn name_of(start: &Start) -> String {
+    programs::of_item(&start.item).1.to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checks_lose_killed_tests_and_then_end() {
+        let mut program = Program::default();
+        program.note_pass("sound".into());
+        for name in ["once", "twice", "twice"] {
+            program.note_kill(name.into());
+        }
+        assert_eq!(program.check("fails".into()).expect("a check"), ["sound", "once"]);
+        assert_eq!(program.check("fails".into()).expect("a check"), ["sound", "fails"]);
+        assert!((0..COMPANY_CHECKS_MAX).any(|_| program.check("fails".into()).is_none()));
     }
 }
