@@ -237,3 +237,20 @@ def test_dies_once():
     let Some(suite) = Suite::new(&[COVERED, ("test_a.py", tests)]) else { return };
     suite.muster(&["--slots", "1", "--", "--cov=shop", "--cov-fail-under=75"]).exits(3).says("may lack some tests");
 }
+
+#[test]
+fn runner_killed_outside_a_test_is_no_failure() {
+    let conftest = "import os\ndef pytest_sessionfinish(session):\n    \
+                    if hasattr(session.config, 'workerinput'): os.kill(os.getpid(), 9)\n";
+    let text = "def test_a(): pass\ndef test_b(): pass\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", text)]) else { return };
+    let done = suite.muster(&["--slots", "2", "--", "-n", "2"]).exits(3);
+    done.says("2 selected = 2 passed").says("pytest was killed by SIGKILL");
+}
+
+#[test]
+fn keeper_killed_while_listing_is_no_failed_start() {
+    let text = "import os, signal\nos.kill(os.getppid(), 9)\nsignal.pause()\n";
+    let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
+    suite.muster(&[]).exits(5).says("ended before it had listed all tests");
+}

@@ -110,9 +110,8 @@ impl Stopped {
                 let how = match ended.map(|ended| (ended.exit_code, ended.signal)) {
                     Some((_, signal @ 1..)) => format!("was killed by {}", attempt::signal_name(signal)),
                     Some((code @ 0.., _)) => format!("ended with exit code {code}"),
-                    _ => {
-                        return Failure::collect(format!("cannot list the tests: cannot start {program}"));
-                    }
+                    Some(_) => return Failure::collect(format!("cannot list the tests: cannot start {program}")),
+                    None => "ended".to_owned(),
                 };
                 let when = "before it had listed all tests";
                 Failure::collect(format!("cannot list the tests: {program} {how} {when}"))

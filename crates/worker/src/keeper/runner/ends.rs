@@ -149,7 +149,13 @@ impl Keeper {
 impl Template {
     /// Takes the exit code and the output of a runner that has ended badly outside of a test. No test fails for it.
     pub(super) fn note_bad_end(&mut self, process: &Attempt, stdio_path: &Path) {
-        self.runners_exit_code = process.root_status().0.max(1);
+        let (code, signal) = process.root_status();
+        if signal == libc::SIGKILL.unsigned_abs() && process.cause() == StopCause::Unspecified {
+            // A kill from outside says nothing about the suite.
+            self.lost = Some((code, signal));
+        } else {
+            self.runners_exit_code = code.max(1);
+        }
         let copied = printed_to(&self.output_path).and_then(|mut target| {
             writeln!(target, "a runner ended between two tests: {}", how_it_ended(process))?;
             for suffix in ["", ".out", ".err"] {

@@ -60,7 +60,7 @@ pub(crate) struct Template {
     pub(super) printed_before_end: u64,
     /// Worst exit code of the runners that were told to stop.
     pub(super) runners_exit_code: i32,
-    /// Exit code and signal of an earlier template of the run that was lost with its reports.
+    /// Exit code and signal of an earlier template or a killed runner, whose reports were lost.
     pub(super) lost: Option<(i32, u32)>,
     pub(super) second_load: SecondLoad,
     /// Runners that began to load the suite before the template was ready, and have no slot yet.
