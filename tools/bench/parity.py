@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs real suites with their own tools and with muster, and says test by test where muster's answer is another one.
 
-    tools/bench/parity.py [--muster PATH] [--tool pytest|cargo|go] [--slots N | --cluster | --apart] [--json FILE] [--work DIR] [SUITE ...]
+    tools/bench/parity.py [--muster PATH] [--tool pytest|cargo|go] [--slots N | --cluster | --apart | --faults] [--json FILE] [SUITE ...]
 
 The suites stand in suites.toml: Python packages from PyPI, crates, and Go modules out of Debian's packages. Each runs twice
 with its own tool and twice with muster, the second time with history, always in a fresh copy of its source. Compared are the
@@ -20,6 +20,7 @@ import sys
 from pathlib import Path
 
 import common
+import faults
 import measured
 import results
 import suites
@@ -67,7 +68,7 @@ def run(ready: suites.Prepared, muster: list[str] | None, log: Path, limit_s: fl
 def compare(plain: tuple[Run, Run], ours: Run) -> list[str]:
     """What a run of muster says other than both runs of the plain tool, a sentence for each kind."""
     first, second = plain
-    found = []
+    found = ["a process of the cluster ended by itself"] if ours.ended.code == faults.DIED else []
     green = {one.ended.code == 0 for one in plain}
     if green != {ours.ended.code == 0} and len(green) == 1:
         found.append(f"exit code {code(ours)} instead of {code(first)}")
@@ -114,7 +115,12 @@ def answer(suite: suites.Suite, args: argparse.Namespace) -> Answer:
     if not plain[0].results or None in (plain[0].ended.code, plain[1].ended.code):
         row.unfit = f"{TOOLS[suite.tool]} does not end with results, see {logs[0]}"
         return row
-    argv = ready.on_cluster(args.muster, args.apart) if args.cluster or args.apart else ready.with_muster(args.muster, args.slots)
+    if args.faults:
+        argv = ["env", "FAULTS=1", *ready.on_cluster(args.muster, apart=False)]
+    elif args.cluster or args.apart:
+        argv = ready.on_cluster(args.muster, args.apart)
+    else:
+        argv = ready.with_muster(args.muster, args.slots)
     ours = run(ready, argv, logs[2], args.limit), run(ready, argv, logs[3], args.limit)
     first, again = (compare(plain, one) for one in ours)
     both = [what for what in first if what in again]
@@ -129,6 +135,7 @@ def main() -> None:
     options.add_argument("--slots", type=int, default=suites.SLOTS, metavar="N", help="without a cluster [%(default)s]")
     options.add_argument("--cluster", action="store_true", help="muster runs on two workers on loopback")
     options.add_argument("--apart", action="store_true", help="the same, but they cannot see the suite (needs root)")
+    options.add_argument("--faults", action="store_true", help="as --cluster, while its processes are killed and frozen")
     options.add_argument("--json", type=Path, metavar="FILE", help="write the rows there, too")
     options.add_argument("--limit", type=float, default=LIMIT_S, metavar="S", help="the most seconds of one run [%(default)s]")
     every = suites.table(*TOOLS, with_servers=True)
