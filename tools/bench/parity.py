@@ -140,6 +140,8 @@ def main() -> None:
     options.add_argument("--limit", type=float, default=LIMIT_S, metavar="S", help="the most seconds of one run [%(default)s]")
     every = suites.table(*TOOLS, with_servers=True)
     args = common.parse(options, every)
+    if args.faults and args.apart:
+        options.error("--faults cannot be used with --apart: a restarted worker would see the suite")
     chosen = [every[name] for name in args.suites if not args.tool or every[name].tool in args.tool]
     print("| suite | version | tests | muster's answers |\n|---|---|---|---|")
     rows = []
