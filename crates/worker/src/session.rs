@@ -1,7 +1,6 @@
 //! One session of a worker: carries out the agent's decisions, with a keeper and a stream.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -17,8 +16,7 @@ use crate::Control;
 use crate::WorkerConfig;
 use crate::error::WorkerError;
 use crate::keeper::Options;
-use crate::limits::{KEEPER_DEATHS_MAX, KEEPER_KILLED_MS_MAX, OUTPUT_BYTES_MAX};
-use crate::recovery::kill_processes::{self, Marks};
+use crate::limits::{KEEPER_KILLED_MS_MAX, OUTPUT_BYTES_MAX};
 use crate::recovery::spool_reader;
 use crate::recovery::unreported::LeftOvers;
 use crate::report::{self, Composed};
@@ -26,17 +24,19 @@ use crate::session::keeper_client::{KeeperClient, Learned};
 use crate::session::outputs::OutputReads;
 use crate::session::retention::Keep;
 use crate::session::uplink::Uplink;
-use crate::spool;
 use crate::system::cgroup;
 use crate::system::clock;
 use crate::workspace::SharedWorkspaces;
 use crate::workspace::held::Workspaces;
+use owed_ends::OwedEnds;
 use session_end::Prepared;
 
 mod files;
 pub(crate) mod keeper_client;
+mod keeper_death;
 mod leaving;
 pub(crate) mod outputs;
+mod owed_ends;
 mod own_programs;
 mod probe;
 pub(crate) mod retention;
@@ -80,6 +80,7 @@ pub(crate) struct Session<'a> {
     to_prepare: Vec<Prepare>,
     /// Channels to notify when a prepared runner ends, by run id.
     prepared: BTreeMap<String, Prepared>,
+    owed_ends: OwedEnds,
     /// Files of runs; `None` if all runs use the directories that they were submitted in.
     pub(crate) workspaces: Option<Workspaces>,
 }
@@ -109,6 +110,7 @@ impl<'a> Session<'a> {
             grace_ms_max: 0,
             to_prepare: Vec::new(),
             prepared: BTreeMap::new(),
+            owed_ends: OwedEnds::default(),
             workspaces: workspaces.map(Workspaces::new),
         }
     }
@@ -335,16 +337,21 @@ impl<'a> Session<'a> {
                 self.feed(Input::NotStarted { token: exited.token });
             }
             keeper_event::Kind::Exited(exited) => self.ended(exited),
-            keeper_event::Kind::RunnersEnded(ended) => {
+            keeper_event::Kind::RunnersEnded(mut ended) => {
                 self.runners_ended(&ended.run_id);
                 let prepared = self.prepared.remove(&ended.run_id);
-                session_end::keep(&self.config.data, ended, prepared);
+                let is_owed = self.owed_ends.settle(&mut ended);
+                session_end::keep(&self.config.data, ended, prepared, is_owed);
             }
         }
     }
 
     fn ended(&mut self, exited: KeeperExited) {
         self.feed(Input::Exited { token: exited.token, wall_us: exited.wall_us });
+        let run = exited.task.unwrap_or_default().run;
+        if let Some(run_id) = self.learned.loaded_suite(run).filter(|_| exited.detail.is_some()) {
+            self.owed_ends.note_test(run, run_id);
+        }
         if report::waits_for_disk(&exited) {
             self.to_compose.push(exited);
             return self.compose_next();
@@ -376,51 +383,6 @@ impl<'a> Session<'a> {
         }
         if self.composing.is_none() {
             self.compose_next();
-        }
-    }
-
-    /// Handles the death of the keeper: kills its remaining processes, finds out which attempts had ended, and starts
-    /// another keeper.
-    pub(crate) async fn keeper_died(&mut self, error: &io::Error) -> Result<(), WorkerError> {
-        let (Some(keeper), Some(session)) = (self.keeper.take(), self.agent.session()) else { return Ok(()) };
-        let pid = i32::try_from(keeper.pid()).ok();
-        let reason = match keeper.bury().await {
-            Ok(status) => format!("the keeper process ended unexpectedly ({status}; {error})"),
-            Err(waiting) => format!("the keeper process ended unexpectedly ({error}; {waiting})"),
-        };
-        tracing::error!("{reason}");
-        let marks = Marks { cookie: self.cookie, session, keeper: pid };
-        let wait = Duration::from_millis(KEEPER_KILLED_MS_MAX);
-        let spool = self.config.data.spool(session);
-        let cookie = self.cookie;
-        let kill = move || {
-            Ok::<u32, io::Error>(kill_processes::kill(marks, wait)? + cgroup::kill(&spool, cookie, None, wait)?)
-        };
-        match tokio::task::spawn_blocking(kill).await {
-            Ok(Ok(killed)) => tracing::info!("killed {killed} leftover processes of the keeper"),
-            Ok(Err(error)) => tracing::error!("some leftover processes of the keeper still run: {error}"),
-            Err(error) => tracing::error!("cannot kill the leftover processes of the keeper: {error}"),
-        }
-        self.learn_from_spool(session);
-        self.prepared.clear();
-        self.forget_waiting();
-        self.feed(Input::KeeperLost { reason: reason.clone() });
-        self.keeper_deaths += 1;
-        if self.keeper_deaths > KEEPER_DEATHS_MAX {
-            return Err(WorkerError::KeeperDies { deaths: self.keeper_deaths, reason });
-        }
-        self.start_keeper(session)
-    }
-
-    /// Handles ended attempts that the dead keeper had recorded but not reported. Those that it had reported are known,
-    /// and are ignored.
-    fn learn_from_spool(&mut self, session: u64) {
-        let path = self.config.data.spool(session);
-        let contents = std::fs::File::open(&path).map_err(|error| error.to_string());
-        let contents = contents.and_then(|mut file| spool::read(&path, &mut file).map_err(|error| error.to_string()));
-        match contents {
-            Ok(contents) => contents.records.into_iter().for_each(|exited| self.ended(exited)),
-            Err(error) => tracing::error!("{}: {error}", path.display()),
         }
     }
 

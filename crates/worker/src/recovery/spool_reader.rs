@@ -93,21 +93,35 @@ pub fn recover_spool(data: &DataDir, session: u64) -> Result<SpoolRecovery, Reco
 /// # Errors
 /// Returns an error if an existing file cannot be removed.
 pub fn discard_spool(data: &DataDir, session: u64) -> io::Result<()> {
-    let named = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-    let gone = |path: &Path, result: io::Result<()>| match result {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(named(path, error)),
-        _ => Ok(()),
-    };
     let metrics = data.session_metrics(session);
     gone(&metrics, fs::remove_dir_all(&metrics))?;
+    discard_beside_spools(data, &format!("{session}."))
+}
+
+/// Removes the reports and the output of a dead keeper's runners. The next keeper uses the same names for other ones.
+pub(crate) fn discard_runner_files(data: &DataDir, session: u64) -> io::Result<()> {
+    discard_beside_spools(data, &format!("{session}.runner"))
+}
+
+fn named(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+fn gone(path: &Path, removed: io::Result<()>) -> io::Result<()> {
+    match removed {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(named(path, &error)),
+        _ => Ok(()),
+    }
+}
+
+fn discard_beside_spools(data: &DataDir, prefix: &str) -> io::Result<()> {
     let spools = data.spools();
-    let prefix = format!("{session}.");
     let entries = match fs::read_dir(&spools) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        entries => entries.map_err(|error| named(&spools, error))?,
+        entries => entries.map_err(|error| named(&spools, &error))?,
     };
     for entry in entries {
-        let entry = entry.map_err(|error| named(&spools, error))?;
+        let entry = entry.map_err(|error| named(&spools, &error))?;
         if entry.file_name().as_encoded_bytes().starts_with(prefix.as_bytes()) {
             let path = entry.path();
             let removed = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };

@@ -38,7 +38,8 @@ impl Session<'_> {
 
     pub(super) fn forget(&mut self, run: u64) {
         // Runners may still use these files while they end.
-        if let Some(run_id) = self.workspaces.as_mut().and_then(|workspaces| workspaces.forget(run)) {
+        let with_files = self.workspaces.as_mut().and_then(|workspaces| workspaces.forget(run));
+        if let Some(run_id) = self.owed_ends.finish(run, with_files) {
             self.request(keeper_request::Kind::EndRunners(EndRunners { run_id }));
         }
         self.learned.forget(run);

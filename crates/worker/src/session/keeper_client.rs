@@ -150,6 +150,12 @@ impl Learned {
         self.contexts.remove(&run);
     }
 
+    /// Returns the id of a run whose suite is loaded once, and has an end after its last test.
+    pub(crate) fn loaded_suite(&self, run: u64) -> Option<&str> {
+        let context = self.contexts.get(&run)?;
+        context.runner.as_ref()?.programs.is_empty().then_some(&context.run_id)
+    }
+
     pub(crate) fn retell(&self) -> impl Iterator<Item = keeper_request::Kind> {
         self.contexts.values().cloned().map(keeper_request::Kind::Learn)
     }

@@ -22,9 +22,9 @@ pub(super) struct Prepared {
 }
 
 /// Stores the end of a framework in the background, then informs the process that waits for it. A framework that was
-/// never started has no end to store.
-pub(super) fn keep(data: &DataDir, mut ended: RunnersEnded, prepared: Option<Prepared>) {
-    let was_started = prepared.is_some() || !ended.output_path.is_empty();
+/// never started has no end to store. `is_owed`: it has run tests, even if this keeper does not know that.
+pub(super) fn keep(data: &DataDir, mut ended: RunnersEnded, prepared: Option<Prepared>, is_owed: bool) {
+    let was_started = is_owed || prepared.is_some() || !ended.output_path.is_empty();
     let asker = prepared.map(|prepared| {
         ended.run = prepared.run;
         prepared.ended
