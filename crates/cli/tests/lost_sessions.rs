@@ -134,3 +134,22 @@ def pytest_unconfigure(config):
     done.exits(0).says("1 selected = 1 passed").says("w1: pytest was killed by SIGKILL");
     assert!(cluster.sandbox.path("project/written").exists());
 }
+
+#[test]
+fn coverage_lost_in_a_crash_is_named() {
+    // The check of the crash repeats the first test.
+    let tests = "
+def test_first():
+    if helpers.is_first('first'): shop.first()
+def test_dies_once():
+    if helpers.is_first('death'): os._exit(1)
+def test_last(): shop.last()
+";
+    for (limit, code) in [(10, 0), (100, 3)] {
+        let Some(cluster) = Cluster::start(&["w1"], 2, &format!("{ONE_GROUP}{tests}")) else { return };
+        let run = cluster.run(&format!("-- --cov=shop --cov-fail-under={limit}")).wait();
+        for done in [run, cluster.muster("attach", "attach r").wait()] {
+            done.exits(code).says("2 passed + 1 flaky").says("may lack some tests");
+        }
+    }
+}

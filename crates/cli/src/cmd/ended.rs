@@ -56,9 +56,7 @@ pub(crate) async fn show_ended(
     }
     if count_for(run) {
         let mut troubles = ends.show(&mut reader, &mut reporting.reports, run).await;
-        if context.place.cluster.is_none() {
-            ends.explain(&mut troubles, &mut reporting.reports);
-        }
+        ends.explain(context.place.cluster.is_none(), &mut troubles, &mut reporting.reports);
         for trouble in troubles {
             reporting.spoil(trouble.code, trouble.line);
         }

@@ -218,7 +218,7 @@ impl<'a> Follow<'a> {
     /// can fail the run.
     async fn finish_pytest(&mut self, run: &RunSummary) {
         let (is_local, reports) = (self.context.place.cluster.is_none(), &mut self.reporting.reports);
-        let matters = !is_local || self.ends.must_be_known || self.ends.hosted_since_ms.is_some();
+        let matters = !is_local || self.ends.must_be_known() || self.ends.hosted_since_ms.is_some();
         let mut troubles = if let Some(loaded) = self.loaded.take() {
             reports.tell(Event::Progress(&Progress { ledger: run.ledger, ..Default::default() }));
             reports.tell(Event::Tick);
@@ -229,8 +229,8 @@ impl<'a> Follow<'a> {
         } else {
             return;
         };
-        if is_local && count_for(run) {
-            self.ends.explain(&mut troubles, &mut self.reporting.reports);
+        if count_for(run) {
+            self.ends.explain(is_local, &mut troubles, &mut self.reporting.reports);
         }
         for trouble in troubles {
             self.reporting.spoil(trouble.code, trouble.line);

@@ -1,4 +1,6 @@
-//! Warns that a local run has lost coverage or the data of plugins, because a pytest process died.
+//! Warns that a run has lost coverage or the data of plugins, because a pytest process died.
+
+use std::collections::BTreeSet;
 
 use muster_proto::v1::{Outcome, TaskRow};
 
@@ -13,21 +15,30 @@ pub(crate) struct Deaths {
     of_runner: bool,
     /// muster's own processes were killed, and all of pytest with them.
     of_all: bool,
+    /// Names of the workers on which either has happened.
+    workers: BTreeSet<String>,
     /// Start of the latest attempt, in milliseconds since 1970, and whether a quarantined test died in it.
     latest: (u64, bool),
 }
 
 impl Deaths {
     pub(crate) fn note(&mut self, row: &TaskRow) {
-        for report in row.attempts.iter().filter_map(|attempt| attempt.report.as_ref()) {
+        for attempt in &row.attempts {
+            let Some(report) = &attempt.report else { continue };
             let has_died = matches!(report.outcome(), Outcome::Crashed | Outcome::TimedOut);
+            let is_lost = matches!(report.outcome(), Outcome::Lost | Outcome::Preempted);
             self.of_runner |= has_died;
-            self.of_all |= matches!(report.outcome(), Outcome::Lost | Outcome::Preempted);
+            self.of_all |= is_lost;
+            self.workers.extend((has_died || is_lost).then(|| attempt.worker.clone()));
             self.latest = self.latest.max((report.started_wall_ms, has_died && row.quarantined));
         }
     }
 
-    /// Warns if the end of pytest may have seen only some tests. Its failure then says nothing about the run.
+    pub(crate) fn has_any_on(&self, worker: &str) -> bool {
+        self.workers.contains(worker)
+    }
+
+    /// Warns if the end of a local pytest may have seen only some tests. Its failure then says nothing about the run.
     pub(crate) fn explain(&self, troubles: &mut Vec<Trouble>, has_coverage: bool, reports: &mut Reports) {
         // In a single process, the last test takes the end of pytest with it. That is part of its failure.
         if self.latest.1 && !has_coverage {
@@ -35,14 +46,18 @@ impl Deaths {
                 reports.tell(Event::Say(&format!("WARNING {}", trouble.line)));
             }
         }
-        if !(self.of_all || self.of_runner && has_coverage) {
-            return;
+        if self.of_all || self.of_runner && has_coverage {
+            warn(troubles, reports);
         }
-        let line = "WARNING a process of pytest was killed: coverage and the reports of plugins may lack some tests";
-        reports.tell(Event::Say(line));
-        for trouble in troubles.iter_mut().filter(|trouble| trouble.code == FAILED) {
-            trouble.code = INCOMPLETE;
-            trouble.line.push_str("; it did not see all tests: run them again");
-        }
+    }
+}
+
+/// Says that the end of pytest may lack tests, and makes its failure incomplete.
+pub(crate) fn warn(troubles: &mut [Trouble], reports: &mut Reports) {
+    let line = "WARNING a process of pytest was killed: coverage and the reports of plugins may lack some tests";
+    reports.tell(Event::Say(line));
+    for trouble in troubles.iter_mut().filter(|trouble| trouble.code == FAILED) {
+        trouble.code = INCOMPLETE;
+        trouble.line.push_str("; it did not see all tests: run them again");
     }
 }

@@ -11,7 +11,7 @@ use muster_report::ends::{can_be_joined, can_fail, count_for, request};
 use tokio::time::Instant;
 
 use super::super::outputs;
-use super::deaths::Deaths;
+use super::deaths::{self, Deaths};
 use super::joint::Joint;
 use super::loaded::{Trouble, trouble};
 use super::stored_end;
@@ -29,8 +29,8 @@ pub(crate) struct SessionEnds {
     workers: BTreeMap<String, BTreeSet<u32>>,
     /// Set if pytest ends once more, with the reports of all workers.
     pub(crate) joint: Option<Joint>,
-    /// Whether something at the end of pytest can fail the run. If so, the run is not green while an end is unknown.
-    pub(crate) must_be_known: bool,
+    /// True if coverage is measured, which can fail the run at the end of pytest.
+    pub(crate) has_coverage: bool,
     /// Options of the run whose files stay on the workers.
     writes: Option<String>,
     /// True if the workers have copies of the project, from which files are fetched.
@@ -51,7 +51,7 @@ impl SessionEnds {
     pub(crate) fn of(run: &RunSummary) -> Self {
         let can_be_joined = can_be_joined(run);
         let in_copy = is_copied(run.options.as_ref());
-        Self { can_be_joined, in_copy, must_be_known: can_be_joined || can_fail(run), ..Self::default() }
+        Self { can_be_joined, in_copy, has_coverage: can_fail(run), ..Self::default() }
     }
 
     /// Returns true if the submitting command of this ended run did not get to join the reports of the workers.
@@ -87,9 +87,19 @@ impl SessionEnds {
         }
     }
 
-    /// For a local run: warns if processes were killed, and makes a failed end incomplete.
-    pub(crate) fn explain(&self, troubles: &mut Vec<Trouble>, reports: &mut Reports) {
-        self.deaths.explain(troubles, self.must_be_known, reports);
+    /// Returns true if the run is not green while an end is unknown.
+    pub(crate) fn must_be_known(&self) -> bool {
+        self.has_coverage || self.can_be_joined
+    }
+
+    /// Warns if processes were killed, and makes a failed end incomplete.
+    pub(crate) fn explain(&self, is_local: bool, troubles: &mut Vec<Trouble>, reports: &mut Reports) {
+        if is_local {
+            self.deaths.explain(troubles, self.must_be_known(), reports);
+        } else if self.has_coverage && self.workers.keys().any(|worker| self.deaths.has_any_on(worker)) {
+            // Reports outlive their runner, but its coverage does not.
+            deaths::warn(troubles, reports);
+        }
     }
 
     /// Returns true if a failed end of one worker says nothing about the run.
@@ -153,11 +163,11 @@ impl SessionEnds {
         for (worker, end) in self.workers.keys().zip(ends) {
             let name = sanitise::line(worker);
             match end {
-                Ok(end) => troubles.extend(tell(&end, &name, self.must_be_known, reports)),
+                Ok(end) => troubles.extend(tell(&end, &name, self.must_be_known(), reports)),
                 Err(why) => {
                     let line = format!("cannot tell how pytest ended on {name}: {why}");
                     reports.tell(Event::Say(&format!("WARNING {line}")));
-                    if self.must_be_known {
+                    if self.must_be_known() {
                         let line = format!("{line}; its end can fail the run (coverage): run the tests again");
                         troubles.push(Trouble { code: INCOMPLETE, line });
                     }
@@ -189,7 +199,7 @@ impl SessionEnds {
         }
         let loaded = joint.start(&bundles)?;
         let mut troubles: Vec<_> =
-            failed.iter().filter_map(|(end, name)| tell(end, name, self.must_be_known, reports)).collect();
+            failed.iter().filter_map(|(end, name)| tell(end, name, self.must_be_known(), reports)).collect();
         let (trouble, printed) = loaded.finish(session, interrupts, reports).await;
         troubles.extend(trouble);
         if let Some(end) = stored_end::of(&troubles, &printed)
@@ -213,11 +223,11 @@ impl SessionEnds {
             let name = sanitise::line(worker).into_owned();
             let read = outputs::read(reader, request(run_id, worker)).await;
             match read.as_deref().and_then(SessionEnd::read) {
-                Some(end) => troubles.extend(tell(&end, &name, self.must_be_known, reports)),
+                Some(end) => troubles.extend(tell(&end, &name, self.must_be_known(), reports)),
                 None => {
                     let line = format!("there is no record of how pytest ended on {name}");
                     reports.tell(Event::Say(&format!("WARNING {line}")));
-                    troubles.extend(self.must_be_known.then_some(Trouble { code: INCOMPLETE, line }));
+                    troubles.extend(self.must_be_known().then_some(Trouble { code: INCOMPLETE, line }));
                 }
             }
         }

@@ -152,7 +152,7 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
 /// Applies a listing to the reports and to the end of the run. If there is no test to run, the reports say why.
 async fn accept(follow: &mut Follow<'_>, listing: &Listing, options: &RunOptions) -> Result<Done, Failure> {
     let forks = options.runner.as_ref().is_some_and(|spec| spec.fork);
-    follow.ends.must_be_known = listing.header.end_can_fail;
+    follow.ends.has_coverage = listing.header.end_can_fail;
     follow.reporting.listed(listing, &junit_here(&listing.header, options))?;
     let judged = verdict::judge(listing, forks, &mut follow.reporting.reports);
     let Err(mut failure) = judged else { return judged };
