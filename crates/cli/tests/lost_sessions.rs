@@ -153,3 +153,20 @@ def test_last(): shop.last()
         }
     }
 }
+
+#[test]
+fn suite_is_loaded_again_after_a_kill_while_it_loads() {
+    let kills = |when: &str| {
+        format!(
+            "import helpers, os\n\
+             if 'data-w1' in os.getcwd() and {when}: os.kill(os.getpid(), 9)\n\
+             def test_a(): pass\n"
+        )
+    };
+    let Some(cluster) = Cluster::start(&["w1"], 2, &kills("helpers.is_first('death')")) else { return };
+    cluster.run("").wait().exits(0).says("1 selected = 1 passed").does_not_say("WARNING");
+    assert!(cluster.sandbox.path("death").exists());
+
+    let Some(cluster) = Cluster::start(&["w1"], 2, &kills("True")) else { return };
+    cluster.run("").wait().exits(3).says("1 selected = 0 passed + 1 infra").says("while it loaded the suite (SIGKILL)");
+}

@@ -52,6 +52,8 @@ pub(crate) struct Template {
     pub(super) context: Context,
     /// File for the template's output. Output of its runners outside of their tests is added.
     pub(super) output_path: PathBuf,
+    /// True if a command waits for its list of tests.
+    pub(super) lists: bool,
     /// Number of consecutive runners that ended without a test in flight.
     pub(super) deaths: u32,
     /// True if the template must end after its last runner.

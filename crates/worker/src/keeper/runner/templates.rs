@@ -21,7 +21,7 @@ use super::super::state::{Keeper, Now};
 use super::super::sys::c_string;
 use super::hub::Hub;
 use super::process::{Origin, PROCESS_TOKEN_BIT, Stage, Template};
-use crate::limits::{RUNNER_STOP_MS_MAX, TEMPLATE_FINISH_MS_MAX};
+use crate::limits::{RUNNER_DEATHS_IDLE_MAX, RUNNER_STOP_MS_MAX, TEMPLATE_FINISH_MS_MAX};
 use crate::recovery::kill_processes::cookie_value;
 use crate::system::clock;
 
@@ -61,6 +61,7 @@ impl Keeper {
             process: None,
             context,
             output_path,
+            lists: !collect_socket.is_empty(),
             deaths: 0,
             ending: false,
             printed_before_end: 0,
@@ -318,7 +319,10 @@ impl Keeper {
         let (code, signal) = process.root_status();
         let code = if code == 0 { template.runners_exit_code } else { code };
         let (ending, loading) = (template.ending, template.stage == Stage::Loading);
-        let is_replaced = template.stage == Stage::Lost && !ending && !fenced;
+        // A kill from outside says nothing about the suite.
+        let is_killed = signal == libc::SIGKILL.unsigned_abs() && process.cause() == StopCause::Unspecified;
+        let may_reload = loading && is_killed && !template.lists && template.deaths < RUNNER_DEATHS_IDLE_MAX;
+        let is_replaced = (template.stage == Stage::Lost || may_reload) && !ending && !fenced;
         let when = if loading { "while it loaded the suite" } else { "unexpectedly" };
         let how =
             if signal == 0 { format!("exit code {code}") } else { crate::system::signals::name(signal).to_owned() };
@@ -328,7 +332,8 @@ impl Keeper {
         let why = format!("its runner ended {when} ({how}){error}");
         if is_replaced {
             remove(&directory);
-            (template.stage, template.lost) = (Stage::Over { exit_code: code, signal }, Some((code, signal)));
+            template.stage = Stage::Over { exit_code: code, signal };
+            template.lost = (!loading).then_some((code, signal)).or(template.lost);
             self.runner_died_idle(run_id, &why);
             return Ok(());
         }
