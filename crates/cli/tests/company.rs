@@ -157,6 +157,15 @@ fn go_test_keeps_its_company_after_a_kill() {
     }
 }
 
+#[test]
+fn go_coverage_lost_in_a_kill_is_named() {
+    for (option, is_named) in [("-cover", true), ("-coverprofile=cover.out", true), ("-short", false)] {
+        let Some(done) = go(&Sandbox::new(), &killing_once(KILLS[0]), &format!("-- {option}")) else { return };
+        let done = done.exits(0);
+        assert_eq!(done.stdout.contains("coverage may lack some tests"), is_named, "{}", done.stdout);
+    }
+}
+
 /// Returns a Go test that kills with this command, the first time that it runs.
 fn killing_once(kill: &str) -> String {
     format!(

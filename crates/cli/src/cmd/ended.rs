@@ -47,7 +47,7 @@ pub(crate) async fn show_ended(
                 Some(wanted) => outputs::read(&mut reader, wanted).await,
                 None => None,
             };
-            reporting.reports.tell(Event::Row { row, output: output.as_deref() });
+            reporting.row(row, output.as_deref());
         }
         if page.next_index == 0 {
             break;

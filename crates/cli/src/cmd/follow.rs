@@ -342,7 +342,7 @@ impl<'a> Follow<'a> {
             self.fetch.note(row);
             self.cache.iter_mut().for_each(|cache| cache.note(row));
             let output = self.whole_output(row).await;
-            self.reporting.reports.tell(Event::Row { row, output: output.as_deref() });
+            self.reporting.row(row, output.as_deref());
             self.show_output_of_passed(row, passed);
             if let Some(line) = outputs::coverage(row).filter(|_| self.shown.coverage) {
                 self.reporting.reports.tell(Event::Say(&line));

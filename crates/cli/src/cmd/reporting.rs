@@ -6,9 +6,10 @@ use std::path::Path;
 
 use muster_frameworks::Framework;
 use muster_frameworks::pytest::listing::Listing;
-use muster_proto::v1::{ListTasksRequest, RunOptions, RunSummary, Verdict};
+use muster_proto::v1::{ListTasksRequest, Outcome, RunOptions, RunSummary, TaskRow, Verdict};
 
 use super::outputs::{self, is_framework};
+use super::programs::Invocation;
 use super::{Context, go_json};
 use crate::args::run::ReportArgs;
 use crate::exit_code::{COLLECT, FAILED, Failure, INCOMPLETE, OK};
@@ -28,6 +29,8 @@ pub(crate) struct Reporting {
     /// Outcome of adding the results to that file, once this is done.
     junit_filled: Option<Result<(), Failure>>,
     go_json: bool,
+    /// True if a test has died with its process, or was lost with it.
+    has_deaths: bool,
     run_id: String,
     /// Reasons why the run is not green although its results are: exit code and message.
     spoiled: Vec<(u8, String)>,
@@ -58,6 +61,7 @@ impl Reporting {
             junit,
             junit_filled: None,
             go_json: args.go_json,
+            has_deaths: false,
             run_id: run_id.to_owned(),
             spoiled: Vec::new(),
         })
@@ -100,6 +104,14 @@ impl Reporting {
         }
     }
 
+    /// Reports the result of a task.
+    pub(crate) fn row(&mut self, row: &TaskRow, output: Option<&[u8]>) {
+        use Outcome::{Crashed, Lost, Preempted, TimedOut};
+        let mut reports = row.attempts.iter().filter_map(|attempt| attempt.report.as_ref());
+        self.has_deaths |= reports.any(|report| matches!(report.outcome(), Crashed | TimedOut | Lost | Preempted));
+        self.reports.tell(Event::Row { row, output });
+    }
+
     /// Prevents a successful exit code, regardless of the results; `line` gives the reason. With the code 0, the
     /// framework accepts the failed tests instead.
     pub(crate) fn spoil(&mut self, code: u8, line: String) {
@@ -134,6 +146,10 @@ impl Reporting {
     /// code, unless a requested report or the end of the framework has a worse problem.
     pub(crate) async fn finish(mut self, context: &Context, run: &RunSummary) -> u8 {
         let run = &self.judged(run);
+        let asked = run.options.as_ref().and_then(|options| Invocation::of(options.runner.as_ref()?));
+        if self.has_deaths && asked.is_some_and(|asked| asked.measures_coverage()) {
+            self.reports.tell(Event::Say("WARNING a test process was killed: coverage may lack some tests"));
+        }
         self.reports.tell(Event::Ended(run));
         let (forgiven, mut spoiled): (Vec<_>, Vec<_>) = self.spoiled.drain(..).partition(|(code, _)| *code == OK);
         spoiled.extend(self.reports.broken().iter().map(|line| (INCOMPLETE, line.clone())));

@@ -23,6 +23,8 @@ pub struct Arguments {
     pub skip: Option<String>,
     /// Value of `-coverprofile`, which is not among [`Self::flags`].
     pub profile: Option<String>,
+    /// True if a flag asks for coverage.
+    pub covers: bool,
     /// Words before the path of each program, as from `-exec`. That flag is not among [`Self::flags`].
     pub(super) wrapper: Vec<String>,
     /// Value of `-C`, which is not among [`Self::flags`].
@@ -209,6 +211,8 @@ impl Arguments {
     }
 
     fn note(&mut self, name: &str, value: Option<String>) -> Result<(), String> {
+        self.covers |=
+            matches!(name, "covermode" | "coverpkg" | "coverprofile") || name == "cover" && is_on(value.as_deref());
         match name {
             "run" => self.run = value,
             "skip" => self.skip = value,

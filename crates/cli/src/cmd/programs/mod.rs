@@ -117,6 +117,10 @@ impl Invocation {
         self.framework == Framework::Go.name() && Arguments::read(&self.words).is_ok_and(|arguments| arguments.json)
     }
 
+    pub(super) fn measures_coverage(&self) -> bool {
+        self.framework == Framework::Go.name() && Arguments::read(&self.words).is_ok_and(|arguments| arguments.covers)
+    }
+
     /// Returns true if the last test of a program reports the code coverage of all its tests.
     pub(super) fn says_coverage(&self) -> bool {
         self.framework == Framework::Go.name()
