@@ -239,6 +239,16 @@ def test_dies_once():
 }
 
 #[test]
+fn end_that_lacks_the_tests_before_a_crash_is_incomplete() {
+    let conftest = "ran = []\ndef pytest_runtest_call(item): ran.append(item)\n\
+                    def pytest_sessionfinish(session): session.exitstatus = int(len(ran) < 2)\n";
+    let tests = "import os\ndef test_a(): pass\ndef test_dies_once():\n    \
+                 if not os.path.exists('died'): os.mkdir('died'); os.kill(os.getpid(), 9)\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots", "1"]).exits(3).says("1 passed + 1 flaky").says("it did not see all tests");
+}
+
+#[test]
 fn runner_killed_outside_a_test_is_no_failure() {
     let conftest = "import os\ndef pytest_sessionfinish(session):\n    \
                     if hasattr(session.config, 'workerinput'): os.kill(os.getpid(), 9)\n";

@@ -17,6 +17,8 @@ pub const DIED_IN_TEST: i32 = -2;
 pub const BUNDLE_VARIABLE: &str = "MUSTER_BUNDLE";
 /// Variable of a runner whose end can fail the run, as a limit of coverage does.
 pub const CAN_FAIL_VARIABLE: &str = "MUSTER_END_CAN_FAIL";
+/// Variable of a runner that writes expected results anew, perhaps only at its end.
+pub const REWRITES_VARIABLE: &str = "MUSTER_REWRITES";
 /// Name of the file with a worker's reports and coverage, in the directory of a run's runners.
 pub const BUNDLE_FILE: &str = "bundle";
 /// A worker stores the bundle as the output of this attempt. Attempt 0 is the session's end.

@@ -2,7 +2,7 @@
 //! run there whose tests all passed.
 
 use muster_proto::layout::SESSION_END_INDEX;
-use muster_proto::session_end::{BUNDLE_VARIABLE, CAN_FAIL_VARIABLE, FORGIVEN, SessionEnd};
+use muster_proto::session_end::{BUNDLE_VARIABLE, CAN_FAIL_VARIABLE, FORGIVEN, REWRITES_VARIABLE, SessionEnd};
 use muster_proto::v1::{CancelReason, JoinedEnd, OutputRequest, RunSummary, Verdict};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -43,6 +43,11 @@ pub fn can_be_joined(run: &RunSummary) -> bool {
 /// Returns true if the run has a limit of coverage, or the like. As above, not everyone can tell.
 pub fn can_fail(run: &RunSummary) -> bool {
     has_variable(run, CAN_FAIL_VARIABLE)
+}
+
+/// Returns true if the run writes expected results anew. As above, not everyone can tell.
+pub fn rewrites(run: &RunSummary) -> bool {
+    has_variable(run, REWRITES_VARIABLE)
 }
 
 fn has_variable(run: &RunSummary, name: &str) -> bool {

@@ -34,6 +34,12 @@ pub(crate) fn python_with_plugins() -> Option<&'static Path> {
     FOUND.get_or_init(|| found("plugins", &[&REQUIREMENTS[..], &PLUGINS].concat())).as_deref()
 }
 
+/// Returns an interpreter that has only pytest and syrupy.
+pub(crate) fn python_with_syrupy() -> Option<&'static Path> {
+    static FOUND: OnceLock<Option<PathBuf>> = OnceLock::new();
+    FOUND.get_or_init(|| found("syrupy", &[REQUIREMENTS[0], "syrupy==8.0.2"])).as_deref()
+}
+
 /// Returns the sources of a published package, with its tests below `tests`. Prints a message and returns `None` if
 /// they are not available.
 pub(crate) fn published_suite() -> Option<&'static Path> {

@@ -105,5 +105,6 @@ run: tests may have changed either.
     old_folders.py  pytest's cleanup of earlier runs
     measure.py      pytest-cov
     sources.py      ... and the sources for its reports, parsed ahead
+    snapshots.py    syrupy, in sessions that had only some of the tests
     fixtures.py     in place of pytest-xdist, where it is not installed
 """

@@ -109,7 +109,7 @@ def configure_one(session: pytest.Session, code: CodeType) -> str:
     except Exception as error:  # noqa: BLE001 - it misses what its other half would have given it.
         give_back(session.config, taken)
         return f"{hook.plugin_name}: {type(error).__name__}: {error}"
-    begin(session, before)
+    catch_up(session, before, hook.plugin)
     return ""
 
 
@@ -144,11 +144,13 @@ def lead(session: pytest.Session) -> None:
             hook.function(*[session for _ in hook.argnames])
 
 
-def begin(session: pytest.Session, before: set[int]) -> None:
-    """The session has begun already for what has been registered since."""
-    for hook in session.config.hook.pytest_sessionstart.get_hookimpls():
-        if id(hook.plugin) not in before and not (hook.hookwrapper or getattr(hook, "wrapper", False)):
-            hook.function(*[session for _ in hook.argnames])
+def catch_up(session: pytest.Session, before: set[int], configured: object) -> None:
+    """Tells newly registered plugins that the session has begun. They, and the `configured` one, also lack its tests."""
+    hooks = session.config.hook
+    for caller, known in ((hooks.pytest_sessionstart, before), (hooks.pytest_collection_finish, before - {id(configured)})):
+        for hook in caller.get_hookimpls():
+            if id(hook.plugin) not in known and not (hook.hookwrapper or getattr(hook, "wrapper", False)):
+                hook.function(*[session for _ in hook.argnames])
 
 
 def refusal(session: pytest.Session, worker_input: Callable[[], dict[str, object]]) -> str:

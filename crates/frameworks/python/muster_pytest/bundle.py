@@ -13,7 +13,7 @@ import pickle
 import time
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import beside, journal, limits, measure, replay
+from muster_pytest import beside, journal, limits, measure, replay, snapshots
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -92,6 +92,8 @@ def moved(record: replay.Record, boot_ns: int, here: Callable[[str], str], regis
     """Converts times and paths for this machine, and keeps the record from changing anything in its modules but these registries."""
     if "place" in record:
         record["place"][0] = here(record["place"][0])
+    if "output" in record:
+        snapshots.move(record["output"], here)
     record["at"] += boot_ns
     record["is_foreign"] = True
     record["beside"] = [[kept for kept in of_report if kept[:2] in registries] for of_report in record.get("beside", ())]

@@ -10,7 +10,7 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import artifacts, bottlenecks, contacts, early, guards, junit, scheduler, timing, usage
+from muster_pytest import artifacts, bottlenecks, contacts, early, guards, junit, scheduler, snapshots, timing, usage
 from muster_pytest.ahead import Helpers
 from muster_pytest.drivers import Drivers
 from muster_pytest.listing import Listener, Listing
@@ -309,7 +309,7 @@ class Plugin:
         """The list of tests, to whoever wants it."""
         listing, listener = self.listing, self.listener
         # Other processes will load the suite again.
-        more = {}
+        more = {"rewrites": bool(together.rewriting(session.config))}
         if self.context.role == "collect":
             more = {"shape": shape.of(listing.tests), "imported": imported.files()}
             more |= written.header(session.config, bool(listing.one_process))
@@ -448,6 +448,10 @@ class Plugin:
     def pytest_sessionfinish(self, session):
         if self.template is not None:
             self.template.sources.stop()
+            if self.runner is None:
+                snapshots.end_controller(session, self.template.found or [])
+            elif self.whole:
+                snapshots.spare_others(session, self.runner.nodeids_run())
         yield
         if self.runner is not None and not self.whole:
             session.config.workeroutput["exitstatus"] = int(session.exitstatus)

@@ -80,6 +80,9 @@ class WholeSession(Runner):
         is_last = len(self.checks.sequence.ran) == len(self.tests) and not self.given
         return None if is_last else super().next_item(item)
 
+    def nodeids_run(self) -> set[str]:
+        return {self.tests[name].nodeid for name in self.checks.sequence.ran}
+
     def serve(self) -> None:
         super().serve()
         # What pytest prints at its end is not a test's.
@@ -95,6 +98,9 @@ class FinishedSession(WholeSession):
 
     def run_before(self, entry: dict[str, object], item: pytest.Item) -> None:
         """All tests have run."""
+
+    def nodeids_run(self) -> set[str]:
+        return set(self.finished)
 
     def execute(self, entry: dict[str, object], item: pytest.Item) -> tuple[dict[str, object], str]:
         reports = self.finished.get(item.nodeid)

@@ -2,9 +2,11 @@
 
 import datetime
 import importlib
+import json
 import os
 import pathlib
 import pickle
+import zlib
 
 import pytest
 from keeper import PLUGIN
@@ -43,6 +45,14 @@ def test_reading_runs_no_code(bundle, tmp_path):
 def test_record_reaches_only_known_registries(bundle):
     record = {"at": 0, "beside": [[("plugin", "scenarios", 1), ("os", "environ", 2)], []]}
     assert bundle.moved(record, 0, str, {("plugin", "scenarios")})["beside"] == [[("plugin", "scenarios", 1)], []]
+
+
+@pytest.mark.parametrize("pack", [dict, lambda kinds: zlib.compress(json.dumps(kinds).encode())])
+def test_output_for_syrupy_has_own_paths_and_names_no_code(bundle, pack):
+    report = {"collections": pack({"used": {"/w/a.ambr": ["test_a"]}}), "extensions": {"/w/a.ambr": "os.abort"}}
+    record = {"at": 0, "output": {"syrupy_report": report, "syrupy_write_sidecars": ["/w/a.ambr"]}}
+    moved = bundle.moved(record, 0, bundle.mapping("/w", "/p"), set())
+    assert moved["output"] == {"syrupy_report": {"collections": {"used": {"/p/a.ambr": ["test_a"]}}, "extensions": {}}}
 
 
 @pytest.mark.parametrize(

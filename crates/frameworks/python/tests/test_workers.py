@@ -57,6 +57,20 @@ def test_a_report_of_the_controller_is_whole(suite, keeper, installed, thread):
     assert all(result["properties"] == [["begun", "True"]] * 3 for result in keeper.results.values())
 
 
+def test_a_plugin_that_is_configured_again_learns_the_tests(suite, keeper, installed):
+    installed(
+        "counter",
+        "class Counter:\n"
+        "    def pytest_collection_finish(self, session): self.count = len(session.items)\n"
+        "    def pytest_runtest_setup(self, item): item.user_properties.append(('tests', self.count))\n"
+        "def pytest_configure(config):\n"
+        "    config.pluginmanager.register(Counter(), 'of_worker' if hasattr(config, 'workerinput') else 'of_all')\n",
+    )
+    suite(test_a=TESTS)
+    keeper.share("-p", "counter")
+    assert [result["properties"] for result in keeper.results.values()] == [[["tests", "3"]]] * 3
+
+
 def test_a_plugin_that_cannot_be_a_worker_is_as_before(suite, keeper, installed):
     installed(
         "asking",

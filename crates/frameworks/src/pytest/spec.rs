@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use muster_proto::Bytes;
-use muster_proto::session_end::{BUNDLE_VARIABLE, CAN_FAIL_VARIABLE};
+use muster_proto::session_end::{BUNDLE_VARIABLE, CAN_FAIL_VARIABLE, REWRITES_VARIABLE};
 use muster_proto::v1::{EnvVar, RunnerSpec};
 
 use super::plugin::PLUGIN;
@@ -97,8 +97,7 @@ pub fn expect_test_time(spec: &mut RunnerSpec, us: u64) {
 
 /// Notes whether nobody has chosen the number of slots. Then pytest-xdist's `-n` does.
 pub fn expect_default_slots(spec: &mut RunnerSpec, is_default: bool) {
-    spec.env.retain(|variable| variable.key != DEFAULT_SLOTS);
-    spec.env.extend(is_default.then(|| EnvVar { key: DEFAULT_SLOTS.into(), value: "1".into() }));
+    set_flag(spec, DEFAULT_SLOTS, is_default);
 }
 
 /// Returns what [`expect_default_slots`] has noted.
@@ -119,14 +118,18 @@ pub fn expect_shape(spec: &mut RunnerSpec, shape: &str) {
 
 /// Decides whether each worker leaves a bundle of its reports and its coverage.
 pub fn expect_bundles(spec: &mut RunnerSpec, wanted: bool) {
-    spec.env.retain(|variable| variable.key != BUNDLE_VARIABLE);
-    spec.env.extend(wanted.then(|| EnvVar { key: BUNDLE_VARIABLE.into(), value: "1".into() }));
+    set_flag(spec, BUNDLE_VARIABLE, wanted);
 }
 
-/// Notes whether the end of pytest can fail the run, for later commands that do not load the suite.
-pub fn expect_verdict_at_end(spec: &mut RunnerSpec, can_fail: bool) {
-    spec.env.retain(|variable| variable.key != CAN_FAIL_VARIABLE);
-    spec.env.extend(can_fail.then(|| EnvVar { key: CAN_FAIL_VARIABLE.into(), value: "1".into() }));
+/// Notes what depends on the end of pytest, for later commands that do not load the suite.
+pub fn expect_at_end(spec: &mut RunnerSpec, can_fail: bool, rewrites: bool) {
+    set_flag(spec, CAN_FAIL_VARIABLE, can_fail);
+    set_flag(spec, REWRITES_VARIABLE, rewrites);
+}
+
+fn set_flag(spec: &mut RunnerSpec, name: &'static str, is_set: bool) {
+    spec.env.retain(|variable| variable.key != name);
+    spec.env.extend(is_set.then(|| EnvVar { key: name.into(), value: "1".into() }));
 }
 
 #[cfg(test)]

@@ -11,11 +11,9 @@ use crate::report::{Event, Reports};
 /// Records which processes died during a run.
 #[derive(Debug, Default)]
 pub(crate) struct Deaths {
-    /// A test has ended its process, or was stopped with it.
-    of_runner: bool,
     /// muster's own processes were killed, and all of pytest with them.
-    of_all: bool,
-    /// Names of the workers on which either has happened.
+    pub(crate) of_all: bool,
+    /// Names of the workers on which that has happened, or a test has died with its process.
     workers: BTreeSet<String>,
     /// Start of the latest attempt, in milliseconds since 1970, and whether a quarantined test died in it.
     latest: (u64, bool),
@@ -27,27 +25,20 @@ impl Deaths {
             let Some(report) = &attempt.report else { continue };
             let has_died = matches!(report.outcome(), Outcome::Crashed | Outcome::TimedOut);
             let is_lost = matches!(report.outcome(), Outcome::Lost | Outcome::Preempted);
-            self.of_runner |= has_died;
             self.of_all |= is_lost;
             self.workers.extend((has_died || is_lost).then(|| attempt.worker.clone()));
             self.latest = self.latest.max((report.started_wall_ms, has_died && row.quarantined));
         }
     }
 
-    pub(crate) fn has_any_on(&self, worker: &str) -> bool {
-        self.workers.contains(worker)
+    pub(crate) fn has_any(&self, counts: impl Fn(&str) -> bool) -> bool {
+        self.workers.iter().any(|worker| counts(worker))
     }
 
-    /// Warns if the end of a local pytest may have seen only some tests. Its failure then says nothing about the run.
-    pub(crate) fn explain(&self, troubles: &mut Vec<Trouble>, has_coverage: bool, reports: &mut Reports) {
-        // In a single process, the last test takes the end of pytest with it. That is part of its failure.
-        if self.latest.1 && !has_coverage {
-            for trouble in troubles.extract_if(.., |trouble| trouble.line == DIED_WITH_TEST) {
-                reports.tell(Event::Say(&format!("WARNING {}", trouble.line)));
-            }
-        }
-        if self.of_all || self.of_runner && has_coverage {
-            warn(troubles, reports);
+    /// In a single process, the last test takes the end of pytest with it. That is part of its failure.
+    pub(crate) fn excuse_quarantined(&self, troubles: &mut Vec<Trouble>, reports: &mut Reports) {
+        for trouble in troubles.extract_if(.., |trouble| self.latest.1 && trouble.line == DIED_WITH_TEST) {
+            reports.tell(Event::Say(&format!("WARNING {}", trouble.line)));
         }
     }
 }

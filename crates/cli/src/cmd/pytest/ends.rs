@@ -7,7 +7,7 @@ use muster_client::{Backoff, ClientError, Connector, RetryPolicy};
 use muster_frameworks::Framework;
 use muster_proto::session_end::SessionEnd;
 use muster_proto::v1::{AttemptReport, Outcome, OutputRequest, RunSummary, RunnersEnded, TaskRow};
-use muster_report::ends::{can_be_joined, can_fail, count_for, request};
+use muster_report::ends::{can_be_joined, can_fail, count_for, request, rewrites};
 use tokio::time::Instant;
 
 use super::super::outputs;
@@ -31,6 +31,8 @@ pub(crate) struct SessionEnds {
     pub(crate) joint: Option<Joint>,
     /// True if coverage is measured, which can fail the run at the end of pytest.
     pub(crate) has_coverage: bool,
+    /// True if the run writes expected results anew. Some plugins do that only at the end of pytest.
+    pub(crate) rewrites: bool,
     /// Options of the run whose files stay on the workers.
     writes: Option<String>,
     /// True if the workers have copies of the project, from which files are fetched.
@@ -51,7 +53,7 @@ impl SessionEnds {
     pub(crate) fn of(run: &RunSummary) -> Self {
         let can_be_joined = can_be_joined(run);
         let in_copy = is_copied(run.options.as_ref());
-        Self { can_be_joined, in_copy, has_coverage: can_fail(run), ..Self::default() }
+        Self { can_be_joined, in_copy, has_coverage: can_fail(run), rewrites: rewrites(run), ..Self::default() }
     }
 
     /// Returns true if the submitting command of this ended run did not get to join the reports of the workers.
@@ -94,11 +96,20 @@ impl SessionEnds {
 
     /// Warns if processes were killed, and makes a failed end incomplete.
     pub(crate) fn explain(&self, is_local: bool, troubles: &mut Vec<Trouble>, reports: &mut Reports) {
-        if is_local {
-            self.deaths.explain(troubles, self.must_be_known(), reports);
-        } else if self.has_coverage && self.workers.keys().any(|worker| self.deaths.has_any_on(worker)) {
-            // Reports outlive their runner, but its coverage does not.
+        if is_local && !self.has_coverage {
+            self.deaths.excuse_quarantined(troubles, reports);
+        }
+        // On a cluster, a process without a finished test has lost nothing.
+        if !self.deaths.has_any(|worker| is_local || self.workers.contains_key(worker)) {
+            return;
+        }
+        let has_failed = troubles.iter().any(|trouble| trouble.code == FAILED);
+        if self.has_coverage || has_failed || is_local && self.deaths.of_all {
             deaths::warn(troubles, reports);
+        }
+        if self.rewrites {
+            let line = "a process of pytest was killed, so some snapshots may not be updated: run the tests again";
+            troubles.push(Trouble { code: INCOMPLETE, line: line.to_owned() });
         }
     }
 

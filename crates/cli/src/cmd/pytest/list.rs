@@ -70,7 +70,7 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     }
     if let Some(runner) = &mut draft.options().runner {
         pytest::expect_shape(runner, if is_whole_list { &header.shape } else { "" });
-        pytest::expect_verdict_at_end(runner, header.end_can_fail);
+        pytest::expect_at_end(runner, header.end_can_fail, header.rewrites);
         (runner.writes_in_copy, runner.writes) = (is_lost && !writes.is_empty(), writes);
     }
     if is_whole_list {
@@ -152,7 +152,7 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
 /// Applies a listing to the reports and to the end of the run. If there is no test to run, the reports say why.
 async fn accept(follow: &mut Follow<'_>, listing: &Listing, options: &RunOptions) -> Result<Done, Failure> {
     let forks = options.runner.as_ref().is_some_and(|spec| spec.fork);
-    follow.ends.has_coverage = listing.header.end_can_fail;
+    (follow.ends.has_coverage, follow.ends.rewrites) = (listing.header.end_can_fail, listing.header.rewrites);
     follow.reporting.listed(listing, &junit_here(&listing.header, options))?;
     let judged = verdict::judge(listing, forks, &mut follow.reporting.reports);
     let Err(mut failure) = judged else { return judged };

@@ -1,0 +1,54 @@
+"""syrupy fails a session for snapshots that no test has used, or deletes them. It assumes that all selected tests have run.
+
+That is not so in a rerun, after a kill, or on one of several workers.
+"""
+
+from __future__ import annotations
+
+import json
+import zlib
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from muster_pytest import limits
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from muster_pytest.replay import Record
+
+PLUGIN, REPORT = "syrupy", "syrupy_report"
+
+
+def end_controller(session: pytest.Session, found: list[Record]) -> None:
+    """Call before the session ends, with the records of its runners."""
+    outputs = [record["output"] for record in found if "output" in record]
+    # Older versions report nothing, and then look for no unused snapshots.
+    if all(REPORT in output for output in outputs):
+        outcomes = (pair for output in outputs for pair in output[REPORT].get("selected", {}).items())
+        spare_others(session, {nodeid for nodeid, outcome in outcomes if outcome})
+
+
+def spare_others(session: pytest.Session, ran: set[str]) -> None:
+    """Call before the session ends. Nothing counts as unused unless the tests with these node ids are all."""
+    option, tests = session.config.option, (item for item in session.items if isinstance(item, pytest.Function))
+    if not session.config.pluginmanager.hasplugin(PLUGIN) or all(item.nodeid in ran for item in tests):
+        return
+    # New snapshots are still written.
+    option.warn_unused_snapshots, option.update_snapshots = True, False
+    if any("snapshot" in getattr(item, "fixturenames", ()) for item in session.items):
+        option.disable_unused_snapshots = True
+        print("muster: not all tests ran in this session, so unused snapshots are not checked")
+
+
+def move(output: dict[str, Any], here: Callable[[str], str]) -> None:
+    """Converts the paths in the output of another machine's runner. Drops what would make syrupy import or delete something."""
+    output.pop("syrupy_write_sidecars", None)
+    report = output.get(REPORT)
+    if report is None:
+        return
+    report["extensions"], kinds = {}, report["collections"]
+    if isinstance(kinds, bytes):
+        kinds = json.loads(zlib.decompressobj().decompress(kinds, limits.BUNDLE_BYTES_MAX))
+    report["collections"] = {kind: {here(path): names for path, names in files.items()} for kind, files in kinds.items()}
