@@ -157,6 +157,8 @@ const _: () = {
 };
 /// Largest number of coordinators in `--cluster`.
 pub(crate) const ENDPOINTS_MAX: usize = 32;
+/// Number of times that a rolling restart asks a leader to hand over.
+pub(crate) const HAND_OVER_TRIES_MAX: u32 = 3;
 /// Maximum time that a stopping leader waits for another coordinator to take over.
 pub(crate) const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 /// Longest wait for the first backup of a new schedule.

@@ -9,6 +9,7 @@ use super::gate::healthy;
 use super::rollout::{Outcome, Rollout, stop, usable};
 use crate::exit_code::Failure;
 use crate::host::find::client_failure;
+use crate::limits::HAND_OVER_TRIES_MAX;
 use crate::monitor::observation::{Answer, Node, Observation};
 
 /// Smallest cluster that works without one of its voters.
@@ -30,10 +31,7 @@ pub(super) async fn restart_all(rollout: &Rollout<'_>) -> Result<(), Failure> {
     while !left.is_empty() {
         // The leader can change at any time, so the order is not fixed ahead.
         let name = left.remove(left.iter().position(|name| !leads(&seen, name)).unwrap_or(0));
-        let successor = seen.members().iter().filter(|row| row.name != name).max_by_key(|row| row.matched_index);
-        if let Some(to) = successor.filter(|_| leads(&seen, &name)) {
-            seen = hand_over(rollout, &name, to.name.clone()).await?;
-        }
+        seen = step_down(rollout, seen, &name).await?;
         seen = restart(rollout, &seen, &name).await?;
     }
     Ok(())
@@ -86,12 +84,30 @@ async fn order(rollout: &Rollout<'_>, node: &Node, check_only: bool) -> Result<R
     }
 }
 
+/// Makes another coordinator the leader if this one leads. A busy successor may be late, or lose its election.
+async fn step_down(rollout: &Rollout<'_>, mut seen: Observation, name: &str) -> Result<Observation, Failure> {
+    let mut tries = 0;
+    loop {
+        let successor = seen.members().iter().filter(|row| row.name != name).max_by_key(|row| row.matched_index);
+        let Some(to) = successor.filter(|_| leads(&seen, name)) else { return Ok(seen) };
+        tries += 1;
+        match hand_over(rollout, to.name.clone()).await {
+            Ok(done) => {
+                rollout.say("leader", name, &format!("handed over: {done}"));
+                return healthy(rollout, |_| Ok(())).await;
+            }
+            Err(failure) if tries == HAND_OVER_TRIES_MAX => return Err(failure),
+            Err(_) => rollout.say("waiting", name, "could not hand over in this try"),
+        }
+        seen = healthy(rollout, |_| Ok(())).await?;
+    }
+}
+
 /// Names the successor, because a forwarded request can be repeated, and would then hand leadership back.
-async fn hand_over(rollout: &Rollout<'_>, name: &str, to: String) -> Result<Observation, Failure> {
+async fn hand_over(rollout: &Rollout<'_>, to: String) -> Result<String, Failure> {
     let change = ClusterChange { kind: Some(Kind::Transfer(TransferLeader { to })) };
     let done = rollout.endpoints.ask(async |client| client.change_cluster(change.clone()).await).await;
-    rollout.say("leader", name, &format!("handed over: {}", done.map_err(|error| client_failure(&error))?));
-    healthy(rollout, |_| Ok(())).await
+    done.map_err(|error| client_failure(&error))
 }
 
 async fn restart(rollout: &Rollout<'_>, seen: &Observation, name: &str) -> Result<Observation, Failure> {
