@@ -11,6 +11,7 @@ pub mod json_words;
 pub mod limits;
 pub mod node_json;
 pub mod page;
+pub mod plural;
 pub mod sanitise;
 pub mod status_json;
 pub mod timeline;

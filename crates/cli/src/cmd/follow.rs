@@ -9,6 +9,7 @@ use muster_client::{ClientError, RetryPolicy, watch_run};
 use muster_proto::v1::watch_event::Kind;
 use muster_proto::v1::{CancelReason, NoteKind, Progress, RunSummary, TaskRow, WatchEvent};
 use muster_report::ends::count_for;
+use muster_report::plural::counted;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::fetch::Fetch;
@@ -155,8 +156,7 @@ impl<'a> Follow<'a> {
 
     /// Reports what runs, the number of slots, and which other runs are live.
     pub(crate) async fn headline(&mut self, text: &str) {
-        let slots = self.session.slots_now().await;
-        let slots = if slots == 1 { "1 slot".to_owned() } else { format!("{slots} slots") };
+        let slots = counted(self.session.slots_now().await, "slot");
         self.reporting.reports.tell(Event::Headline(&format!("{text} · {slots} · run {}", self.run_id)));
         if let Some(link) = self.context.hints(&self.run_id).page() {
             self.reporting.reports.tell(Event::Headline(&link));

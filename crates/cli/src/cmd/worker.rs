@@ -9,6 +9,7 @@ use muster_core::limits::SESSION_LEASES_MAX;
 use muster_identity::{CertificateRole, Holder, Tls};
 use muster_proto::resource::{CPU, amount_of};
 use muster_proto::v1::{KeyValue, Resource};
+use muster_report::plural::counted;
 use muster_worker::{Control, Messenger, WorkerConfig};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
@@ -119,8 +120,12 @@ async fn work(
             () = tokio::time::sleep(drain) => {}
         }
     };
-    let line =
-        format!("worker {} · {} slots · connects to {}", config.name, config.slots, endpoints.addresses().join(", "));
+    let line = format!(
+        "worker {} · {} · connects to {}",
+        config.name,
+        counted(config.slots, "slot"),
+        endpoints.addresses().join(", ")
+    );
     service::status(&line);
     if logging::is_json() {
         logging::status(&line);

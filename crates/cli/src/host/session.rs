@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use futures::future::BoxFuture;
 use muster_client::{Client, ClientError, Connector};
 use muster_proto::v1::{Prepare, RunnersEnded};
+use muster_report::plural::counted;
 use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot, watch};
 
 use super::cluster::Endpoints;
@@ -142,8 +143,8 @@ impl Session {
 
     async fn tell_hosting(&self, before: &Role, host: &Host) {
         if let Role::Joined(gone) = before {
-            let (pid, slots) = (gone.pid, host.slots());
-            self.say(format!("INFRA   host process {pid} is gone; this process hosts now · {slots} slots")).await;
+            let (pid, slots) = (gone.pid, counted(host.slots(), "slot"));
+            self.say(format!("INFRA   host process {pid} is gone; this process hosts now · {slots}")).await;
         }
     }
 
@@ -155,9 +156,10 @@ impl Session {
             }
             return;
         }
-        self.say(format!("joined process {pid}, which hosts this project · {slots} slots for all runs together")).await;
+        let has = counted(*slots, "slot");
+        self.say(format!("joined process {pid}, which hosts this project · {has} for all runs together")).await;
         if let Some(told) = self.slots_told.filter(|told| told.get() != *slots) {
-            self.say(format!("--slots {told} is ignored: host process {pid} has {slots} slots")).await;
+            self.say(format!("--slots {told} is ignored: host process {pid} has {has}")).await;
         }
     }
 

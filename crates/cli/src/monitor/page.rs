@@ -1,6 +1,8 @@
 //! Builds the text on the screen: lines with a tone, for a terminal of any size. Pure; [`super::view`] adds the
 //! colours.
 
+use muster_report::plural::counted;
+
 use super::findings::show_ms;
 use super::health::{Health, Verdict};
 use super::input::KEYS;
@@ -215,7 +217,7 @@ fn details(state: &State, seen: &Observation, columns: usize) -> Vec<Line> {
             let Some(worker) = all.find(|worker| worker.name == *name) else { return Vec::new() };
             let labels = worker.labels.iter().map(|label| format!(" · {}={}", label.key, label.value));
             let resources = worker.resources.iter().map(|one| format!(" · {} {}", one.name, one.amount));
-            let leased = format!("{name}: session {} · {} leases", worker.session, worker.leased);
+            let leased = format!("{name}: session {} · {}", worker.session, counted(worker.leased, "lease"));
             labels.chain(resources).fold(leased, |text, one| text + &one)
         }
     };

@@ -6,6 +6,7 @@ use muster_core::state::Run;
 use muster_core::{Effect, State, explain, view};
 use muster_proto::outcome::Class;
 use muster_proto::v1::{CircuitState, Note, NoteKind, Outcome, TaskRef, TaskRow};
+use muster_report::plural::counted;
 
 use super::MainLoop;
 use crate::watch::signals::note;
@@ -110,7 +111,7 @@ impl MainLoop {
     fn note_joined(&self, session: u64) {
         let joined = self.shared.read(|state| {
             let session = state.session(session)?;
-            Some(format!("worker {} joined with {} slots", session.name(), session.slots()))
+            Some(format!("worker {} joined with {}", session.name(), counted(session.slots(), "slot")))
         });
         if let Some(text) = joined {
             tracing::info!(session, "{text}");

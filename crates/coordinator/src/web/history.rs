@@ -6,6 +6,7 @@ use std::time::Instant;
 use muster_core::{State, view};
 use muster_proto::v1::{ListTasksRequest, TaskRow, TaskState};
 use muster_report::cause::Cause;
+use muster_report::plural::counted;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -122,5 +123,5 @@ fn past_result(shared: &Shared, run: &str, row: &TaskRow) -> Option<PastResult> 
 fn machine(state: &State, worker: &str) -> Option<String> {
     let session = state.sessions().find(|session| session.name() == worker)?;
     let labels = session.labels();
-    Some(format!("{} {}, {} slots", labels.get("os")?, labels.get("arch")?, session.slots()))
+    Some(format!("{} {}, {}", labels.get("os")?, labels.get("arch")?, counted(session.slots(), "slot")))
 }

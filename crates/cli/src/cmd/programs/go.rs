@@ -14,10 +14,11 @@ use muster_frameworks::go::arguments::{Arguments, is_fail_fast};
 use muster_frameworks::go::{GoError, Request, Stop, collect, detect, settings};
 use muster_frameworks::programs::{Tasks, limit_groups};
 use muster_proto::v1::{RunnerSpec, TestProgram};
+use muster_report::plural::counted;
 use tokio::sync::mpsc;
 
 use super::growing::{Growing, News};
-use super::{CAPTURE_GO, Invocation, counted, failed};
+use super::{CAPTURE_GO, Invocation, failed};
 use crate::cmd::framework::TOP;
 use crate::exit_code::Failure;
 use crate::host::ProjectDir;

@@ -19,6 +19,7 @@ use muster_frameworks::programs::{self, Listing};
 use muster_frameworks::{BATCH_PLUGIN, Framework, described};
 use muster_proto::Bytes;
 use muster_proto::v1::{RunnerSpec, TaskSpec, TestProgram, Verdict};
+use muster_report::plural::counted;
 
 use super::draft::{Draft, Goal};
 use super::selection::Selected;
@@ -230,10 +231,6 @@ fn runner(asked: &Invocation, programs: Vec<TestProgram>) -> RunnerSpec {
 
 fn nothing_in(asked: &Invocation) -> Failure {
     Failure::nothing_selected(format!("nothing selected: {} has no tests", asked.description()))
-}
-
-fn counted(count: usize, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Returns a line such as `cargo · 1,080 tests of 14 programs, 1 doc-test program (0.31 s)`. An adapter counts as the
