@@ -259,6 +259,24 @@ fn runner_killed_outside_a_test_is_no_failure() {
 }
 
 #[test]
+fn runner_killed_before_it_connects_holds_up_nothing() {
+    let conftest = "\
+import os
+forks = []
+def in_child():
+    forks.append(1)
+    if len(forks) == 2 and not os.path.exists('died'):
+        open('died', 'w').close()
+        os.kill(os.getpid(), 9)
+os.register_at_fork(after_in_child=in_child)
+";
+    let text = "def test_a(): pass\ndef test_b(): pass\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", text)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(0).says("2 selected = 2 passed");
+    assert!(suite.sandbox.path("died").exists());
+}
+
+#[test]
 fn keeper_killed_while_listing_is_no_failed_start() {
     let text = "import os, signal\nos.kill(os.getppid(), 9)\nsignal.pause()\n";
     let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };

@@ -146,9 +146,10 @@ def flush_files(opened) -> None:
         Heap.now().flush_files()
 
 
-def fork_away(seeded):
+def fork_away(seeded, announce):
     """Forks a process that is not this one's child: its parent is who reaps orphans above. True in that process.
 
+    `announce` is called with its id, in the process between the two.
     Python seeds `random` anew in a forked process; if the suite has seeded it, its state is kept instead.
     """
     capture.flush()
@@ -157,7 +158,8 @@ def fork_away(seeded):
     if pid == 0:
         between = os.getpid()
         try:
-            if fork():
+            if child := fork():
+                announce(child)
                 os._exit(0)
         except OSError as error:
             os._exit(error.errno or 1)

@@ -4,6 +4,7 @@ import contextlib
 import copy
 import os
 import time
+from functools import partial
 
 from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, pools, sources, terminal, wire
 from muster_pytest.replay import Replay, records
@@ -96,7 +97,7 @@ class Template:
         context = self.place(message)
         workerinput = child.worker_input(self.session.config, context)
         try:
-            forked = forking.fork_away(self.seeded)
+            forked = forking.fork_away(self.seeded, partial(self.announce, context.id))
         except OSError as error:
             self.connection.send({"type": "fork_failed", "id": context.id, "why": str(error)})
             return None
@@ -116,6 +117,11 @@ class Template:
                 wire.Connection(context.socket, lambda: [hello])
             broken("the forked process cannot become a runner")
         return runner
+
+    def announce(self, runner: int, pid: int) -> None:
+        """Lets the keeper notice a runner that dies before it connects. A keeper that is gone needs no notice."""
+        with contextlib.suppress(wire.Gone):
+            self.connection.put(wire.frame({"type": "forked", "id": runner, "pid": pid}))
 
     def finish(self, found, died):
         """Gives pytest and its plugins what the runners left; what they print is not muster's to print."""

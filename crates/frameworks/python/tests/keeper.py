@@ -327,6 +327,7 @@ class Keeper:
         number = self.numbers
         told = {"slot": slot, "slots": slots, "stdio": self.stdio(number), "cookie": "cookie-1", "env": env}
         self.template.send("fork", id=number, **told)
+        assert self.template.expect("forked")["id"] == number
         return self.greet(number)
 
     def greet(self, number):

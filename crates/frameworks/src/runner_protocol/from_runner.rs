@@ -32,6 +32,13 @@ pub enum RunnerMessage {
         #[serde(default, skip_serializing_if = "is_default")]
         runners_max: Option<NonZeroUsize>,
     },
+    /// A template has forked a runner, which may not have connected yet.
+    Forked {
+        /// Number of that runner.
+        id: u64,
+        /// Its process id.
+        pid: i32,
+    },
     /// A template could not fork a runner.
     ForkFailed {
         /// Number of that runner.

@@ -8,6 +8,7 @@ use super::super::attempt::not_started;
 use super::super::state::{Keeper, Now};
 use super::process::Runner;
 use crate::limits::{RUNNER_HOLD_MS_MAX, SESSION_OVER_MS};
+use crate::system::procfs;
 
 impl Keeper {
     /// Returns the times at which runners need attention if nothing else happens, in milliseconds on the monotonic
@@ -36,7 +37,9 @@ impl Keeper {
         for slot in 0..self.slots.len() {
             let Some(runner) = &self.slots[slot].runner else { continue };
             if runner.expected_until_ms.is_some_and(|until| until <= now.monotonic_ms) {
-                self.runner_never_came(slot, "it did not connect in time")?;
+                self.runner_never_came(slot, now, "it did not connect in time")?;
+            } else if runner.forked_pid.filter(|_| runner.expected_until_ms.is_some()).is_some_and(is_gone) {
+                self.runner_never_came(slot, now, "it ended right after its start")?;
             }
             self.recall(slot, now)?;
         }
@@ -92,4 +95,9 @@ impl Keeper {
         }
         self.collect_templates(now)
     }
+}
+
+/// Returns true if the process has ended and was reaped.
+fn is_gone(pid: i32) -> bool {
+    procfs::stat(pid).is_ok_and(|stat| stat.is_none())
 }

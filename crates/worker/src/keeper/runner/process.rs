@@ -125,6 +125,8 @@ pub(crate) struct Runner {
     /// Time by which the runner must connect, on the monotonic clock; `None` if it has connected or its process is
     /// known.
     pub(super) expected_until_ms: Option<u64>,
+    /// Process id of a forked runner, as its template has told it.
+    pub(super) forked_pid: Option<i32>,
     /// A test that only this runner may execute, until it is handed over.
     pub(super) reserved: Option<Start>,
     /// True if the runner executes only one test.

@@ -20,8 +20,7 @@ impl Keeper {
     pub(in super::super) fn receive_from_runners(&mut self, now: Now) -> io::Result<()> {
         let Some(hub) = &mut self.runners.hub else { return Ok(()) };
         for (id, said) in hub.receive()? {
-            let slot = self.slots.iter().position(|slot| slot.runner.as_ref().is_some_and(|runner| runner.id == id));
-            match slot {
+            match self.slot_of(id) {
                 Some(slot) => self.runner_said(slot, now, said)?,
                 None => self.template_said(id, now, said)?,
             }
@@ -29,10 +28,18 @@ impl Keeper {
         Ok(())
     }
 
+    fn slot_of(&self, id: u64) -> Option<usize> {
+        self.slots.iter().position(|slot| slot.runner.as_ref().is_some_and(|runner| runner.id == id))
+    }
+
     fn template_said(&mut self, id: u64, now: Now, said: Option<RunnerMessage>) -> io::Result<()> {
         if let Some(RunnerMessage::ForkFailed { id, why }) = &said {
-            let slot = self.slots.iter().position(|slot| slot.runner.as_ref().is_some_and(|at| at.id == *id));
-            return slot.map_or(Ok(()), |slot| self.runner_never_came(slot, why));
+            return self.slot_of(*id).map_or(Ok(()), |slot| self.runner_never_came(slot, now, why));
+        }
+        if let Some(RunnerMessage::Forked { id, pid }) = said {
+            let runner = self.slot_of(id).and_then(|slot| self.slots[slot].runner.as_mut());
+            runner.into_iter().for_each(|runner| runner.forked_pid = Some(pid));
+            return Ok(());
         }
         if let Some(early) = self.early_of(id) {
             early.want = said.filter(|said| matches!(said, RunnerMessage::Want { .. }));
@@ -108,9 +115,12 @@ impl Keeper {
                     return self.session_ended(slot, now);
                 }
             }
-            Some(RunnerMessage::Spawn { .. } | RunnerMessage::Ready { .. } | RunnerMessage::ForkFailed { .. }) => {
-                self.runner_is_confused(slot, now, "a template's words")
-            }
+            Some(
+                RunnerMessage::Spawn { .. }
+                | RunnerMessage::Ready { .. }
+                | RunnerMessage::Forked { .. }
+                | RunnerMessage::ForkFailed { .. },
+            ) => self.runner_is_confused(slot, now, "a template's words"),
             None => self.runner_is_silent(slot, now),
         }
         Ok(())
@@ -132,9 +142,9 @@ impl Keeper {
             }
             // The keeper would never see its end, and in a sandbox the id even means another process.
             None if parent.is_some() => {
-                return self.runner_never_came(slot, "another process has adopted it; use --no-fork");
+                return self.runner_never_came(slot, now, "another process has adopted it; use --no-fork");
             }
-            None => return self.runner_never_came(slot, "it ended right after its start"),
+            None => return self.runner_never_came(slot, now, "it ended right after its start"),
         };
         let place = &mut self.slots[slot];
         match (process, &mut place.attempt) {
@@ -345,10 +355,11 @@ impl Keeper {
     }
 
     /// Handles a runner without a process: it could not be made, or it exited before it connected.
-    pub(super) fn runner_never_came(&mut self, slot: usize, why: &str) -> io::Result<()> {
+    pub(super) fn runner_never_came(&mut self, slot: usize, now: Now, why: &str) -> io::Result<()> {
         let Some(runner) = self.slots[slot].runner.take() else { return Ok(()) };
         complain(&format!("the runner of slot {slot} did not start: {why}"));
-        self.runner_died_idle(&runner.run_id.clone(), why);
+        self.runner_died_idle(&runner.run_id, why);
+        self.finish_template(now, &runner.run_id);
         self.hand_back(runner)
     }
 
