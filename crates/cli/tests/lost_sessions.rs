@@ -95,6 +95,14 @@ fn coverage_lost_with_a_keeper_is_not_green() {
 }
 
 #[test]
+fn reports_that_died_with_their_template_are_named() {
+    let tests = "import helpers, os, shop\nTEMPLATE = int(os.readlink('/proc/self'))\n\
+                 def test_a():\n    if helpers.is_first('death'): os.kill(TEMPLATE, 9)\n";
+    let Some(cluster) = Cluster::start(&["w1"], 2, tests) else { return };
+    cluster.run("-- --cov=shop").wait().exits(3).says("the reports of w1 are missing: pytest was killed there");
+}
+
+#[test]
 fn new_keeper_has_no_reports_of_the_old_one() {
     let tests = format!("{ONE_GROUP}{KILLED_HALFWAY}").replace("shop.first()", "__import__('warnings').warn('stale')");
     let Some(cluster) = Cluster::start(&["w1"], 2, &tests) else { return };
@@ -158,13 +166,13 @@ def test_last(): shop.last()
 fn suite_is_loaded_again_after_a_kill_while_it_loads() {
     let kills = |when: &str| {
         format!(
-            "import helpers, os\n\
+            "import helpers, os, shop\n\
              if 'data-w1' in os.getcwd() and {when}: os.kill(os.getpid(), 9)\n\
              def test_a(): pass\n"
         )
     };
     let Some(cluster) = Cluster::start(&["w1"], 2, &kills("helpers.is_first('death')")) else { return };
-    cluster.run("").wait().exits(0).says("1 selected = 1 passed").does_not_say("WARNING");
+    cluster.run("-- --cov=shop").wait().exits(0).says("1 selected = 1 passed").does_not_say("WARNING");
     assert!(cluster.sandbox.path("death").exists());
 
     let Some(cluster) = Cluster::start(&["w1"], 2, &kills("True")) else { return };

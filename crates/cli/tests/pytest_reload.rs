@@ -277,6 +277,15 @@ os.register_at_fork(after_in_child=in_child)
 }
 
 #[test]
+fn loader_killed_right_after_its_listing_is_replaced() {
+    let conftest = "import os\ndef pytest_xdist_setupnodes():\n    \
+                    if not os.path.exists('died'): os.mkdir('died'); os.kill(os.getpid(), 9)\n";
+    let text = "def test_a(): pass\ndef test_b(): pass\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", text)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(3).says("2 selected = 2 passed").says("pytest was killed by SIGKILL");
+}
+
+#[test]
 fn keeper_killed_while_listing_is_no_failed_start() {
     let text = "import os, signal\nos.kill(os.getppid(), 9)\nsignal.pause()\n";
     let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };

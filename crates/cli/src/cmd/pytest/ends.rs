@@ -202,6 +202,9 @@ impl SessionEnds {
             let name = sanitise::line(worker);
             let missing = |why: &String| format!("the reports of {name} are missing: {why}");
             let end = end.as_ref().map_err(missing)?;
+            if end.signal != 0 {
+                return Err(format!("the reports of {name} are missing: pytest was killed there"));
+            }
             let fetched = limited(joint.fetch(session, worker, tests.len(), bundles.len()), interrupts, until).await;
             let bundle = fetched.map_err(|why| missing(&why))?;
             let is_good = end.exit_code == 0 || end.exit_code == i32::from(FAILED) && bundle.head.below_limit;

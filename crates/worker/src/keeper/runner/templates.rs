@@ -163,7 +163,11 @@ impl Keeper {
         add("MUSTER_RUNNER_ID", id.to_string().as_bytes())?;
         add("MUSTER_RUN_ID", run_id.as_bytes())?;
         add("MUSTER_COOKIE", self.cookie_of(id).as_bytes())?;
-        let directory = self.runner_dir(run_id);
+        let directory = match role {
+            // Until this one has started, the run may still have an earlier template.
+            Role::Template { .. } => self.dir_of_template(id),
+            Role::Runner { .. } => self.runner_dir(run_id),
+        };
         std::fs::create_dir_all(&directory)?;
         add("MUSTER_RUNNER_DIR", directory.as_os_str().as_bytes())?;
         match role {
@@ -196,8 +200,11 @@ impl Keeper {
 
     /// Returns the directory where runners of a run leave files for their template. It is removed with the template.
     fn runner_dir(&self, run_id: &str) -> PathBuf {
-        let number = self.runners.templates.get(run_id).map_or(self.runners.last_id, |template| template.id);
-        self.options.spool.with_extension(format!("runners{number}"))
+        self.dir_of_template(self.runners.templates.get(run_id).map_or(self.runners.last_id, |template| template.id))
+    }
+
+    fn dir_of_template(&self, id: u64) -> PathBuf {
+        self.options.spool.with_extension(format!("runners{id}"))
     }
 
     /// Ends the runners of a run in order, then their template. The worker is told when they have exited, or at once if
@@ -321,7 +328,7 @@ impl Keeper {
         let (ending, loading) = (template.ending, template.stage == Stage::Loading);
         // A kill from outside says nothing about the suite.
         let is_killed = signal == libc::SIGKILL.unsigned_abs() && process.cause() == StopCause::Unspecified;
-        let may_reload = loading && is_killed && !template.lists && template.deaths < RUNNER_DEATHS_IDLE_MAX;
+        let may_reload = loading && is_killed && template.deaths < RUNNER_DEATHS_IDLE_MAX;
         let is_replaced = (template.stage == Stage::Lost || may_reload) && !ending && !fenced;
         let when = if loading { "while it loaded the suite" } else { "unexpectedly" };
         let how =
@@ -334,8 +341,9 @@ impl Keeper {
             remove(&directory);
             template.stage = Stage::Over { exit_code: code, signal };
             template.lost = (!loading).then_some((code, signal)).or(template.lost);
+            let awaited = (loading && template.lists).then(|| end_of(template, code, signal));
             self.runner_died_idle(run_id, &why);
-            return Ok(());
+            return awaited.map_or(Ok(()), |ended| self.tell_ended(ended));
         }
         template.stage = Stage::Failed { why };
         // After a runner's failure or a loss, this worker's own end must count.
