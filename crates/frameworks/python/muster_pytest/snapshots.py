@@ -21,6 +21,18 @@ if TYPE_CHECKING:
 PLUGIN, REPORT = "syrupy", "syrupy_report"
 
 
+def has_users(session: pytest.Session) -> bool:
+    return any("snapshot" in getattr(item, "fixturenames", ()) for item in session.items)
+
+
+def reason_for_one_process(session: pytest.Session) -> str:
+    """Empty if syrupy joins the reports of workers, or unused snapshots cannot fail the run."""
+    own = getattr(session.config, "_syrupy", None)
+    if own is None or hasattr(own, "add_worker_report") or session.config.option.warn_unused_snapshots or not has_users(session):
+        return ""
+    return "syrupy before 5.5 finds unused snapshots only there. For a parallel run, upgrade it or add -- -n auto"
+
+
 def end_controller(session: pytest.Session, found: list[Record]) -> None:
     """Call before the session ends, with the records of its runners."""
     outputs = [record["output"] for record in found if "output" in record]
@@ -37,7 +49,7 @@ def spare_others(session: pytest.Session, ran: set[str]) -> None:
         return
     # New snapshots are still written.
     option.warn_unused_snapshots, option.update_snapshots = True, False
-    if any("snapshot" in getattr(item, "fixturenames", ()) for item in session.items):
+    if has_users(session):
         option.disable_unused_snapshots = True
         print("muster: not all tests ran in this session, so unused snapshots are not checked")
 

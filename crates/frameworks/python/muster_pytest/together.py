@@ -21,6 +21,7 @@ from muster_pytest import (
     order,
     records,
     scratch,
+    snapshots,
     stores,
 )
 
@@ -64,7 +65,7 @@ def reason(session: pytest.Session, wants_workers: bool = False) -> str:
         or of_timer()
         or loops.wrapping(session.config)
         or of_last_test(session.config)
-        or ("" if wants_workers else of_failures(session))
+        or ("" if wants_workers else of_failures(session) or snapshots.reason_for_one_process(session))
         or of_gathering(session, wants_workers)
         or of_junit(session.config)
         or of_locks(session)

@@ -329,3 +329,15 @@ def test_benchmarks_are_plain_tests_in_workers(suite, keeper, option):
 def test_skipping_after_any_failure(reason, begin, action, name):
     found = reason(conftest=f"import pytest\n{begin}\n    if request.session.testsfailed: {action}\n", test_a=TEST)
     assert found == (name and f"{name} in conftest.py skips tests after a failure of any other")
+
+
+@pytest.mark.parametrize(
+    ("own", "warns", "fixture", "is_reason"),
+    [("", False, "snapshot", True), ("add_worker_report=1", False, "snapshot", False), ("", True, "snapshot", False), ("", False, "", False)],
+)
+def test_syrupy_that_does_not_join_workers(reason, own, warns, fixture, is_reason):
+    conftest = (
+        "import types\ndef pytest_configure(config):\n"
+        f"    config._syrupy, config.option.warn_unused_snapshots = types.SimpleNamespace({own}), {warns}\n"
+    )
+    assert ("syrupy before 5.5" in reason(conftest=conftest, test_a=f"def test_0({fixture}): pass\n")) == is_reason
