@@ -158,6 +158,19 @@ fn go_test_keeps_its_company_after_a_kill() {
 }
 
 #[test]
+fn go_test_is_not_skipped_for_what_a_kill_has_taken() {
+    for kill in KILLS {
+        let tests = format!(
+            "func TestA(t *testing.T) {{ closed = true }}\n{}\
+             func TestC(t *testing.T) {{ if !closed {{ t.Skip() }}; t.Fail() }}\nfunc TestD(t *testing.T) {{ t.Skip() }}\n",
+            killing_once(kill)
+        );
+        let Some(done) = go(&Sandbox::new(), &tests, "--confirm-failures off") else { return };
+        done.exits(1).says("+ 1 skipped + 1 failed");
+    }
+}
+
+#[test]
 fn go_coverage_lost_in_a_kill_is_named() {
     for (option, is_named) in [("-cover", true), ("-coverprofile=cover.out", true), ("-short", false)] {
         let Some(done) = go(&Sandbox::new(), &killing_once(KILLS[0]), &format!("-- {option}")) else { return };

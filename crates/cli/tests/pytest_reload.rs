@@ -136,6 +136,53 @@ fn new_process_repeats_what_a_test_needs() {
     }
 }
 
+/// Each step skips itself without the one before, as with pytest-dependency.
+const STEPS: &str = "\
+import os, pytest, shop
+def step(number):
+    if number > 1 and not shop.has(number - 1): pytest.skip('the last step is missing')
+    if os.path.exists(f'kill{number}'):
+        os.remove(f'kill{number}')
+        os.kill(os.getpid(), 9)
+    shop.add(number)
+
+class TestSteps:
+    def test_1(self): step(1)
+    def test_2(self): step(2)
+    def test_3(self): step(3)
+    def test_4(self): step(4); assert 'it' == 'broken'
+    def test_never(self): pytest.skip('always')
+";
+
+#[test]
+fn test_is_not_skipped_for_what_a_kill_has_taken() {
+    for slots in ["1", "2"] {
+        let Some(suite) = Suite::new(&[SHOP, ("test_a.py", STEPS), ("kill2", "")]) else { return };
+        let done = suite.muster(&["--slots", slots]).exits(1);
+        done.says("5 selected = 2 passed + 1 flaky + 1 skipped + 1 failed").does_not_say("failed in another order");
+    }
+}
+
+#[test]
+fn rerun_does_not_skip_a_failure_for_lack_of_earlier_tests() {
+    for slots in ["1", "2"] {
+        let Some(suite) = Suite::new(&[SHOP, ("test_a.py", STEPS)]) else { return };
+        suite.muster(&["--slots", slots]).exits(1);
+        suite.sandbox.run(&format!("rerun last --failed --slots {slots}")).exits(1).says("0 passed + 1 failed");
+    }
+}
+
+#[test]
+fn test_that_is_always_killed_does_not_end_every_check() {
+    let tests = "import os, pytest\nclass TestAll:\n    def test_1(self): pass\n    \
+                 def test_2(self): os.kill(os.getpid(), 9)\n    def test_3(self): pytest.skip()\n    \
+                 def test_4(self): assert False\n";
+    for slots in ["1", "2"] {
+        let Some(suite) = Suite::new(&[("test_a.py", tests)]) else { return };
+        suite.muster(&["--slots", slots]).exits(1).says("4 selected = 1 passed + 1 skipped + 1 failed + 1 crashed");
+    }
+}
+
 #[test]
 fn one_slot_repeats_no_crash_and_checks_once() {
     let tests = "\

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from muster_pytest import journal, limits, reordered
 from muster_pytest.alone import Alone, Failure, failure_in
 from muster_pytest.bottlenecks import Times
+from muster_pytest.gaps import Gaps
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
 from muster_pytest.repairs import Repairs
@@ -45,6 +46,9 @@ class Checks:
         # The failure of the last test may come from a busy machine; and there is no other reason for its check.
         self.is_timed = self.is_only_timed = False
         self.alone = Alone(self.sequence)
+        self.gaps = Gaps(self.sequence, tests)
+        # The last test has failed before, and this is its check.
+        self.has_failed_before = False
         # The last test has failed behind the right tests.
         self.was_in_order = False
         # Its failure before its check, and the one that counts now.
@@ -94,6 +98,8 @@ class Checks:
     def note_start(self, entry: Entry, start_s: float) -> None:
         self.sequence.add(entry["item"])
         self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
+        self.gaps.note_start(entry.get("whole_group", 0))
+        self.has_failed_before = bool(self.sequence.board.doubted[self.sequence.last]) or not self.repairs.directory
         self.traces.begin(start_s)
         self.is_only_timed = bool(self.sequence.board.doubted[self.sequence.last] & ONLY_TIMED)
         self.was_in_order = False
@@ -139,6 +145,9 @@ class Checks:
         if was_too_short:
             result.update(UNFINISHED, widens=True)
             return
+        if result["outcome"] == "skipped" and not entry.get("in_order") and self.gaps.may_explain_skip(item):
+            # Alone, because a killed test may be having its retry in another slot.
+            result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
         if result["outcome"] != "failed":
             return
         if self.is_repaired:
@@ -191,7 +200,7 @@ class Checks:
     def note_pass(self, entry: Entry, item: pytest.Item) -> None:
         if entry.get("in_order") and self.is_only_timed:
             self.journal.keep_timed(item.nodeid)
-        elif entry.get("in_order") and not entry.get("confirms"):
+        elif entry.get("in_order") and not entry.get("confirms") and self.has_failed_before:
             self.journal.keep_reordered(item.nodeid, self.sequence.can_repeat_all(entry["item"]))
 
     def missing_before(self, entry: Entry) -> list[tuple[str, pytest.Item]]:
@@ -199,6 +208,7 @@ class Checks:
         if self.alone.postpones(entry) or (self.context.independent and not (entry.get("whole_group") or entry.get("confirms"))):
             return []
         only_file = self.alone.needs_only_file(entry)
+        self.sequence.killed = {self.sequence.positions[name] for name in entry.get("killed", ()) if name in self.tests}
         missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()), bool(entry.get("wide")), only_file)
         return [(each, self.tests[each]) for each in missing if not isinstance(self.tests[each], Stand)]
 
@@ -206,16 +216,21 @@ class Checks:
 class WholeChecks(Checks):
     """For a process that runs all tests itself. If it replaces one that died, it lacks what the earlier tests have left.
 
-    Its first failure then ends it. The next process repeats those tests, and checks nothing more.
+    Its first failure then ends it, and so may a skip. The next process repeats those tests, and checks nothing more.
     """
 
     def begin(self, entry: Entry) -> None:
         super().begin(entry)
         is_resumed = not self.context.only_worker or any(self.sequence.board.seconds)
-        self.may_doubt = is_resumed and not entry.get("in_order")
+        self.is_check = bool(entry.get("in_order"))
+        self.may_doubt = is_resumed and not self.is_check
 
     def judge(self, entry: Entry, item: pytest.Item, result: Result, collided: bool, seconds: float) -> None:
-        if result["outcome"] == "failed" and self.may_doubt and not entry.get("in_order"):
+        if entry.get("in_order"):
+            return
+        if result["outcome"] == "skipped" and not self.is_check and self.gaps.may_explain_skip(item):
+            result["doubtful"] = True
+        if result["outcome"] == "failed" and self.may_doubt:
             lacking = (each for each in self.sequence.repeated(0, entry["item"]) if each not in self.sequence.ran)
             if not all(isinstance(self.tests[each], Stand) for each in lacking):
                 result["doubtful"] = True

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import mmap
 import os
+import sys
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import limits
@@ -66,6 +67,11 @@ class Scoreboard:
     def is_running(self, position: int) -> bool:
         """Also true if it has ended its process."""
         return self.seconds[position] == RUNNING
+
+    def members(self, group: int, end: int) -> list[int]:
+        """The positions before `end` at which a test of this group has begun."""
+        first = self.groups[:end].tobytes().find(group.to_bytes(4, sys.byteorder))
+        return [position for position in range(first // 4 if first >= 0 else end, end) if self.groups[position] == group]
 
     def estimate(self, positions: Iterable[int]) -> float:
         """How long these tests take. Those that have not ended count at the average of the others."""

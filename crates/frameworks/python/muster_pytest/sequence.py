@@ -45,6 +45,8 @@ class Sequence:
         self.ran: set[str] = set()
         self.ran_by_file: dict[str, int] = {}
         self.highest_by_file: dict[str, int] = {}
+        # Tests that were killed from outside, once. Checks repeat them although they have not ended.
+        self.killed: set[int] = set()
         # Files in which a failure was doubted, and whether their checks share one process.
         self.doubted: dict[str, bool] = {}
 
@@ -137,11 +139,12 @@ class Sequence:
         if not only_file and self.can_repeat_all(name):
             # The others are not part of this run.
             missing.update(filter(self.board.has_ended, range(begin, end)))
+            missing.update(position for position in self.killed if begin <= position < end)
         elif not only_file and self.is_sampled(name) and len(missing) < end - begin:
             chosen = [*self.sample.before(end, {positions[0] for positions in self.files.values()})]
             chosen += self.sample.company_before(end) if wide else ()
             missing.update(position for position in chosen if position >= begin)
-        return [self.names[position] for position in sorted(missing) if not self.board.is_running(position)]
+        return [self.names[position] for position in sorted(missing) if position in self.killed or not self.board.is_running(position)]
 
     def is_in_order(self) -> bool:
         """Whether the last test ran behind all earlier tests, and no others."""

@@ -91,6 +91,9 @@ pub struct Item {
     /// With `in_order`: the earlier tests of these files run before it, too.
     #[serde(default, skip_serializing_if = "is_default")]
     pub earlier_files: Vec<String>,
+    /// With `in_order`: these tests were killed from outside. They run before it like tests that have ended.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub killed: Vec<String>,
     /// With `in_order`: an earlier check has asked for this one, whose result is final.
     #[serde(default, skip_serializing_if = "is_default")]
     pub wide: bool,

@@ -82,6 +82,9 @@ impl Keeper {
         let how = how_it_ended(process);
         if process.cause() == StopCause::Unspecified {
             self.note_kill(&runner);
+            if self.is_suite(runner.run) && !(runner.stopping && runner.current.is_empty()) {
+                self.runners.killed.note(&runner, signal);
+            }
         }
         let (told, in_flight): (Vec<Current>, Vec<Current>) =
             std::mem::take(&mut runner.current).into_iter().partition(|current| current.told.is_some());

@@ -188,6 +188,7 @@ impl Keeper {
                     in_order,
                     catches_up,
                     earlier_files,
+                    killed: if in_order { self.runners.killed.to_repeat(run) } else { Vec::new() },
                     wide,
                     whole_group,
                     settled,

@@ -1,5 +1,5 @@
 //! Programs whose process was killed from outside. Their remaining tests lack what the earlier ones had left in it, so a
-//! failure is checked among those.
+//! failure or a skip is checked among those.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -104,12 +104,17 @@ impl Keeper {
     pub(super) fn lacking_company(&mut self, start: &Start, result: &TestResult) -> Option<Vec<String>> {
         // The failure of a suspect explains a crash, which a later pass must not undo.
         let is_final = start.confirms || result.after_tests || self.runners.suspects.has_crash(start);
+        // Rust's tests are ignored by an attribute, but those of Go may skip themselves for lack of another one.
+        let skips_itself = self.program(start).is_some_and(|program| program.dialect != "libtest");
         let program = self.shared_program(start)?;
         match result.outcome {
             Outcome::Passed => program.note_pass(name_of(start)),
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
             Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
-            Outcome::Failed if program.is_interrupted && !is_final => return program.check(name_of(start)),
+            Outcome::Skipped if !skips_itself => {}
+            Outcome::Failed | Outcome::Skipped if program.is_interrupted && !is_final => {
+                return program.check(name_of(start));
+            }
             _ => {}
         }
         None

@@ -17,6 +17,7 @@ mod feed;
 mod gap;
 mod hub;
 mod interrupted;
+mod killed;
 mod limit;
 mod order;
 mod parts;
@@ -67,6 +68,7 @@ pub(super) struct Runners {
     with_locks: BTreeSet<u64>,
     checked: doubt::Checked,
     suspects: Suspects,
+    killed: killed::Killed,
     pub(super) interrupted: interrupted::Interrupted,
     pub(super) suites: Suites,
 }
@@ -114,6 +116,7 @@ impl Runners {
         self.stop_early.remove(&run);
         self.with_locks.remove(&run);
         self.suspects.forget(run);
+        self.killed.forget(run);
         self.interrupted.forget(run);
         self.checked.forget(run);
         self.groups_that_go_on.retain(|(of, _)| *of != run);
