@@ -220,3 +220,26 @@ fn killed_test_is_company_for_the_next() {
         done.exits(0).says("2 selected");
     }
 }
+
+#[test]
+fn skip_on_another_worker_does_not_undo_a_failure() {
+    let tests = "func TestA(t *testing.T) { if os.Mkdir(\"$NOTED\", 0700) != nil { t.Skip(\"no GPU\") }; t.Fatal(\"wrong\") }\n";
+    let Some(done) = go(&Sandbox::new(), tests, "-- -json") else { return };
+    done.exits(1).says(r#""Action":"fail""#).says("wrong").does_not_say("no GPU");
+}
+
+#[test]
+fn retry_that_does_not_run_its_test_keeps_the_failure() {
+    let Some(python) = support::python::python() else { return };
+    for verb in ["skip", "xfail"] {
+        let tests = format!(
+            "import os, pytest\ndef test_a():\n    if os.path.exists('$NOTED'): pytest.{verb}('tried')\n    \
+             os.mkdir('$NOTED')\n    assert 'it' == 'broken'\n"
+        );
+        let (sandbox, options) = (Sandbox::new(), format!("--python {} --retries 2 --junit j.xml", python.display()));
+        let done = run(&sandbox, 0, &[("pytest.ini", ""), ("test_a.py", &tests)], &options);
+        done.exits(1).says("1 selected = 0 passed + 1 failed").says("assert 'it' == 'broken'");
+        let junit = sandbox.read("project/j.xml");
+        assert!(junit.contains("<failure") && junit.contains("broken") && !junit.contains("<skipped"), "{junit}");
+    }
+}

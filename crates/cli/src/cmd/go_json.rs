@@ -8,11 +8,12 @@ use std::path::Path;
 
 use muster_frameworks::go::import_path;
 use muster_frameworks::{described, programs};
-use muster_proto::v1::{ListTasksRequest, OutputRequest, RunSummary, TaskRow, TaskSpec};
+use muster_proto::v1::{Attempt, ListTasksRequest, OutputRequest, RunSummary, TaskRow, TaskSpec};
 
 use super::{Context, outputs};
 use crate::exit_code::Failure;
 use crate::host::Reader;
+use crate::report::attempt;
 use crate::report::go_json::{GoJson, is_excused};
 
 struct Printer<'a> {
@@ -64,7 +65,7 @@ impl Printer<'_> {
             Some(whole) => import_path(Path::new(OsStr::from_bytes(&whole.cwd))).unwrap_or_else(|| row.name.clone()),
             None => self.packages.get(program).map_or(program, String::as_str).to_owned(),
         };
-        let report = row.attempts.last().and_then(|last| last.report.as_ref());
+        let report = deciding(row).and_then(|last| last.report.as_ref());
         self.json.begin_task(&package, test, report)?;
         // Some readers count the failures that they find in the output.
         if !is_excused(row) {
@@ -75,7 +76,7 @@ impl Printer<'_> {
     }
 
     async fn output(&mut self, row: &TaskRow) -> io::Result<()> {
-        let Some((last, report)) = row.attempts.last().and_then(|last| Some((last, last.report.as_ref()?))) else {
+        let Some((last, report)) = deciding(row).and_then(|last| Some((last, last.report.as_ref()?))) else {
             return Ok(());
         };
         let kept = [&report.output_head[..], &report.output_tail[..]].concat();
@@ -98,4 +99,10 @@ impl Printer<'_> {
         self.json.add_output(b"muster: the whole output of this test cannot be read\n")?;
         self.json.add_output(&report.output_tail)
     }
+}
+
+/// Returns the attempt that gave the task its result. A failure stands even if a later attempt was skipped or lost.
+fn deciding(row: &TaskRow) -> Option<&Attempt> {
+    let failed = attempt::bad_attempts(row).filter(|_| row.result().is_failure());
+    failed.map(|(bad, _)| bad).or_else(|| row.attempts.last())
 }

@@ -17,6 +17,8 @@ use crate::state::{Phase, State, Suspicion, Task};
 const RETRIES_UNCONFIRMED: u32 = 7;
 /// First format of log entries in which the lost tests of a framework return together.
 const LOST_TOGETHER: u32 = 10;
+/// First format of log entries in which a skip does not undo a failure.
+const KEEPS_FAILURES: u32 = 11;
 
 /// An attempt whose lease was freed and whose report is kept.
 pub(super) struct Ended {
@@ -112,6 +114,7 @@ impl State {
             may_confirm: unconfirmed.is_none() && self.is_in_doubt(at, worker, outcome),
             circuit_refuses: self.refuses_retry(at, outcome),
             share_spent: !task.retried && run.retries_left() == 0 && !planted::is(Bug::UnboundedRetries),
+            keeps_failures: context.format >= KEEPS_FAILURES,
             chance: if returns_together { 0 } else { backoff::chance(at, task.granted, context.at) },
         }
     }

@@ -2,7 +2,7 @@
 //! carries out the judgement.
 
 use muster_proto::outcome::Class;
-use muster_proto::v1::{Attempt, Outcome, TaskResult};
+use muster_proto::v1::{Attempt, Expectation, Outcome, TaskResult};
 
 use super::backoff::backoff_ms;
 use super::retry_policy::RetryPolicy;
@@ -11,6 +11,8 @@ use crate::state::task::outcome_of;
 
 /// Classes of failures that count against the test.
 const TEST_CLASSES: [Class; 3] = [Class::Test, Class::Timeout, Class::Crash];
+/// Number of SIGKILL, by which processes are killed from outside.
+const SIGKILL: u32 = 9;
 
 /// Everything that a judgement depends on.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +37,8 @@ pub struct Facts<'a> {
     pub circuit_refuses: bool,
     /// The run may retry no further task, and has not retried this one.
     pub share_spent: bool,
+    /// A skip or an expected failure does not undo an earlier failure.
+    pub keeps_failures: bool,
     /// Position of the backoff within its span: see [`super::backoff::chance`].
     pub chance: u64,
 }
@@ -135,6 +139,9 @@ fn blame(facts: &Facts<'_>) -> Option<Blame> {
 }
 
 fn by_budget(facts: &Facts<'_>, outcome: Outcome, failures: Failures<'_>) -> Next {
+    if let Some(result) = standing_failure(facts) {
+        return Next::End(result);
+    }
     let class = match (outcome, outcome.class()) {
         (Outcome::Passed, _) if TEST_CLASSES.iter().any(|class| failures.count(*class) > 0) => {
             return Next::End(TaskResult::Flaky);
@@ -166,6 +173,24 @@ fn by_budget(facts: &Facts<'_>, outcome: Outcome, failures: Failures<'_>) -> Nex
         return Next::End(result);
     }
     Next::Retry { backoff_ms, front: false }
+}
+
+/// Returns the result of an earlier failure, if the last attempt was skipped or failed as expected. That does not show
+/// that the test can pass: a worker may lack what it needs, or the failure itself may cause the skip.
+fn standing_failure(facts: &Facts<'_>) -> Option<TaskResult> {
+    let detail = || facts.attempts.last()?.report.as_ref()?.detail.as_ref();
+    let is_xfail = || detail().is_some_and(|detail| detail.expectation() == Expectation::Xfailed);
+    if !facts.keeps_failures || !(facts.outcome == Outcome::Skipped || facts.outcome == Outcome::Passed && is_xfail()) {
+        return None;
+    }
+    let distrusted = facts.unconfirmed.filter(|failure| failure.distrusted).map(|failure| failure.worker);
+    let is_of_test = |attempt: &&Attempt| match outcome_of(attempt) {
+        Outcome::Crashed if attempt.report.as_ref().is_some_and(|report| report.signal == SIGKILL) => false,
+        // The test has now ended in time.
+        Outcome::TimedOut if facts.outcome == Outcome::Passed => false,
+        outcome => outcome.is_failure() && distrusted != Some(&attempt.worker),
+    };
+    facts.attempts.iter().rfind(is_of_test).map(|attempt| result_of(outcome_of(attempt)))
 }
 
 /// Makes the earlier failure final if it can no longer be checked.
@@ -241,6 +266,7 @@ mod tests {
             may_confirm: false,
             circuit_refuses: false,
             share_spent: false,
+            keeps_failures: true,
             chance: 0,
         };
         change(&mut facts);
@@ -260,6 +286,26 @@ mod tests {
         assert_eq!(second(Outcome::Failed, |_| ()).blame, Some(Blame::Test));
         let judged = second(Outcome::Failed, |facts| facts.worker_distrusted = true);
         assert_eq!((judged.blame, judged.counts_as), (Some(Blame::ThisWorker), Outcome::Env));
+    }
+
+    #[test]
+    fn skip_keeps_a_failure_of_the_test() {
+        assert_eq!(second(Outcome::Skipped, |_| ()).next, Next::End(TaskResult::Failed));
+        let distrusted = |facts: &mut Facts<'_>| facts.unconfirmed = Some(Unconfirmed { distrusted: true, ..ON_W1 });
+        assert_eq!(second(Outcome::Skipped, distrusted).next, Next::End(TaskResult::Skipped));
+        assert_eq!(second(Outcome::Skipped, |facts| facts.keeps_failures = false).next, Next::End(TaskResult::Skipped));
+    }
+
+    #[test]
+    fn skip_keeps_a_crash_unless_it_was_a_kill() {
+        for (signal, result) in [(11, TaskResult::Crashed), (SIGKILL, TaskResult::Skipped)] {
+            let attempts = [(Outcome::Crashed, signal), (Outcome::Skipped, 0)].map(|(outcome, signal)| Attempt {
+                report: Some(AttemptReport { outcome: outcome.into(), signal, ..Default::default() }),
+                ..Default::default()
+            });
+            let attempts = Vec::from(attempts).leak();
+            assert_eq!(second(Outcome::Skipped, |facts| facts.attempts = attempts).next, Next::End(result));
+        }
     }
 
     #[test]
