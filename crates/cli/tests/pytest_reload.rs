@@ -164,7 +164,7 @@ fn test_is_not_skipped_for_what_a_kill_has_taken() {
 }
 
 #[test]
-fn rerun_does_not_skip_a_failure_for_lack_of_earlier_tests() {
+fn rerun_checks_a_skip() {
     for slots in ["1", "2"] {
         let Some(suite) = Suite::new(&[SHOP, ("test_a.py", STEPS)]) else { return };
         suite.muster(&["--slots", slots]).exits(1);
@@ -173,7 +173,7 @@ fn rerun_does_not_skip_a_failure_for_lack_of_earlier_tests() {
 }
 
 #[test]
-fn test_that_is_always_killed_does_not_end_every_check() {
+fn check_survives_a_test_that_is_always_killed() {
     let tests = "import os, pytest\nclass TestAll:\n    def test_1(self): pass\n    \
                  def test_2(self): os.kill(os.getpid(), 9)\n    def test_3(self): pytest.skip()\n    \
                  def test_4(self): assert False\n";
@@ -286,7 +286,7 @@ def test_dies_once():
 }
 
 #[test]
-fn end_that_lacks_the_tests_before_a_crash_is_incomplete() {
+fn failed_end_after_a_crash_is_incomplete() {
     let conftest = "ran = []\ndef pytest_runtest_call(item): ran.append(item)\n\
                     def pytest_sessionfinish(session): session.exitstatus = int(len(ran) < 2)\n";
     let tests = "import os\ndef test_a(): pass\ndef test_dies_once():\n    \
