@@ -45,6 +45,7 @@ run: tests may have changed either.
     heap.py         finds its objects, such as files with buffered data
     owners.py       plugins that have started a process or made a file
     garbage.py      saves garbage collections
+    frozen.py       ... and keeps them away from the modules of pytest
     shortcuts.py    saves lookups that pytest repeats for every test
     frames.py       ... or for every failure: the files of its traceback
     statements.py   ... and their statements

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from muster_pytest import bundle, capture, environment, opened, pools, processes, shutdown, wire
+from muster_pytest import bundle, capture, environment, frozen, opened, pools, processes, shutdown, wire
 from muster_pytest.heap import Heap
 from muster_pytest.plugin import Plugin
 from muster_pytest.twins import Twins
@@ -32,6 +32,8 @@ def run(arguments):
     context = environment.take()
     pools.let_sleep(context)
     _hidden = hide()
+    if not context.one_slot:
+        frozen.freeze()
     twins = Twins()
     twins.follow_arguments(arguments)
     script = os.path.join(os.path.dirname(sys.executable), "pytest")
@@ -79,6 +81,8 @@ def run(arguments):
 def exit_quickly(files: opened.Opened) -> None:
     if files.is_all_closed():
         shutdown.skip_freeing()
+    # A module of pytest may hold an object of the suite.
+    frozen.thaw()
 
 
 def why(plugin, code, arguments):

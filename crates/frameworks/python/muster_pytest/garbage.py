@@ -12,7 +12,7 @@ import warnings
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import limits
+from muster_pytest import frozen, limits
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -46,7 +46,7 @@ class Loading:
     def stop(self, generation: int | None = None) -> None:
         """Collects this generation first, so that no test is blamed for an error in a finalizer of the loading's garbage."""
         if generation == ALL or (generation is not None and self.usual is not None and gc.isenabled()):
-            gc.collect(generation)
+            frozen.collect(generation)
         if self.usual is not None:
             self.set(*self.usual)
             self.usual = None
@@ -70,7 +70,7 @@ def paused() -> Iterator[None]:
 
 def collect_until_clean(iterations: int = 5) -> None:
     for _ in range(iterations):
-        if not gc.collect():
+        if not frozen.collect():
             return
 
 
@@ -86,6 +86,6 @@ def spare_collections(ran_tests: bool, exact: bool) -> None:
     generations = iter([ALL] if ran_tests else [])
 
     def collect(*_: object) -> None:
-        gc.collect(next(generations, YOUNG))
+        frozen.collect(next(generations, YOUNG))
 
     module.gc_collect_harder = collect

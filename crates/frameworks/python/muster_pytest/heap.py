@@ -1,19 +1,20 @@
-"""Finds objects by their type. Each pass over all objects takes about 10 ms in a small suite, so there are few."""
+"""Finds objects by their type. A pass over all objects is slow, so there are few."""
 
 from __future__ import annotations
 
 import _io
-import gc
 import io
 from itertools import compress, count, repeat
 from typing import Any
+
+from muster_pytest import frozen
 
 # Files that keep what is written to them for a while.
 BUFFERED = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)
 
 
 class Heap:
-    """Objects that the garbage collector knows."""
+    """Objects that the garbage collector knows, except for the frozen ones."""
 
     def __init__(self, objects: list[Any]) -> None:
         self.objects = objects
@@ -22,7 +23,7 @@ class Heap:
     @classmethod
     def now(cls) -> Heap:
         # A heap among its own objects would be a cycle. Each forked process would free it, and so copy every page.
-        return cls(gc.get_objects())
+        return cls(frozen.get_objects())
 
     def instances(self, kind: type) -> list[Any]:
         # This loop runs in C, and touches only the types.
