@@ -43,6 +43,7 @@ class Plugin:
         if not context.one_slot:
             self.rewritten.start()
             self.drivers.watch()
+            shortcuts.install_for_loading()
         self.loops = loops.Loops(self.loading)
         self.around = loops.Around(self.loops, self.list_and_serve)
         self.connection = None

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from pathlib import PosixPath
 from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any
 
 import _pytest._code.code
 import _pytest.fixtures
+import _pytest.nodes
 import _pytest.python
 import pluggy
+from _pytest.compat import safe_getattr
 
 from muster_pytest import frames, statements
 
@@ -19,24 +22,62 @@ if TYPE_CHECKING:
 
 # With one of these, a function stands for another.
 REDIRECTS = frozenset(("__wrapped__", "__pytest_wrapped__", "place_as"))
+# The types of most attributes of a module or class. None of them is a proxy.
+PLAIN = frozenset(map(id, (FunctionType, type, property, dict, *map(type, vars(object).values()))))
+
+
+def install_for_loading() -> None:
+    replace(_pytest.fixtures.FixtureManager, "_find_wrapped_fixture_def", wrapped_fixtures)
 
 
 def install(session: pytest.Session) -> None:
     """Call after the suite is loaded."""
     for owner, name, shorten in (
         (_pytest.python, "getfslineno", places),
+        (_pytest.nodes, "absolutepath", absolute_paths),
         (_pytest.fixtures, "getfuncargnames", argument_names),
         (_pytest._code.code, "getstatementrange_ast", statements.remembered),
         (_pytest.python, "filter_traceback", frames.shown),
         (_pytest._code.code.Code, "path", frames.paths),
         (session, "gethookproxy", hook_proxies),
     ):
-        found: Any = getattr(owner, name, None)
-        original = found.fget if isinstance(found, property) else found
-        # A plugin may have replaced it, and a later pytest may lack it.
-        if original is not None and getattr(original, "__module__", "").startswith("_pytest."):
-            short: Any = shorten(original)
-            setattr(owner, name, short if original is found else property(short))
+        replace(owner, name, shorten)
+
+
+def replace(owner: object, name: str, shorten: Callable[[Any], Any]) -> None:
+    found: Any = getattr(owner, name, None)
+    original = found.fget if isinstance(found, property) else found
+    # A plugin may have replaced it, and another pytest may lack it.
+    if original is not None and getattr(original, "__module__", "").startswith("_pytest."):
+        short = shorten(original)
+        setattr(owner, name, short if original is found else property(short))
+
+
+def wrapped_fixtures(original: Any) -> Callable[..., object]:
+    """pytest tries to unwrap each attribute of each plugin, module and class."""
+
+    def find(manager: object, obj: object, *arguments: object, **named: object) -> object:
+        if id(type(obj)) in PLAIN and safe_getattr(obj, "__wrapped__", None) is None:
+            return None
+        return original(manager, obj, *arguments, **named)
+
+    return find
+
+
+def absolute_paths(original: Any) -> Callable[..., object]:
+    """pytest parses the path of a file again for each of its tests."""
+    last: object = object()
+
+    def absolutepath(path: object) -> object:
+        nonlocal last
+        if path is last:
+            return path
+        found = original(path)
+        if type(path) is PosixPath and found == path:
+            last = path
+        return found
+
+    return absolutepath
 
 
 def places(original: Any) -> Callable[..., object]:

@@ -4,6 +4,8 @@ import re
 import subprocess
 import sys
 
+import pytest
+
 ADDRESS = re.compile(r"0x[0-9a-f]+")
 HOOK = """
 def pytest_runtest_call(item):
@@ -52,6 +54,25 @@ def pytest_runtest_logreport(report, path=os.path.abspath('noted')):
     if report.failed:
         with open(path, 'a') as file: print(report.longrepr, file=file)
 """
+WRAPPED = """
+import functools, pytest
+@lambda fixture: functools.wraps(fixture)(lambda: 0)
+@pytest.fixture
+def hidden(): pass
+class Angry:
+    def __get__(self, *_): raise ValueError
+class Touchy:
+    __wrapped__ = Angry()
+class TestA:
+    @staticmethod
+    @pytest.fixture
+    def static(): pass
+    def test_0(self): pass
+"""
+NOTE_WARNINGS = """
+def pytest_warning_recorded(warning_message):
+    with open('noted', 'a') as file: print(warning_message.message, file=file)
+"""
 
 
 def test_tracebacks_are_those_of_pytest(suite, keeper):
@@ -70,4 +91,15 @@ def test_hooks_and_places_are_those_of_pytest(suite, keeper):
     subprocess.run([sys.executable, "-m", "pytest"], cwd=folder, check=True)
     wanted = (folder / "noted").rename(folder / "wanted").read_text()
     keeper.run_all()
+    assert (folder / "noted").read_text() == wanted
+
+
+def test_wrapped_fixtures_get_the_warnings_of_pytest(suite, keeper):
+    folder = suite(test_a=WRAPPED, conftest=NOTE_WARNINGS)
+    subprocess.run([sys.executable, "-m", "pytest"], cwd=folder, check=True)
+    if not (folder / "noted").exists():
+        pytest.skip("this pytest does not warn of wrapped fixtures")
+    wanted = (folder / "noted").rename(folder / "wanted").read_text()
+    keeper.load()
+    assert "'hidden'" in wanted and "'static'" in wanted
     assert (folder / "noted").read_text() == wanted
