@@ -6,7 +6,7 @@ import os
 import time
 from functools import partial
 
-from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, pools, sources, terminal, wire
+from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, pools, sources, terminal, traces, wire
 from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner, broken
 from muster_pytest.whole import FinishedSession, WholeSession
@@ -45,6 +45,8 @@ class Template:
             self.connection.send({"type": "ready", "fork": True, "why": "", **limit})
             self.sources.start(self.session.config)
             self.context.helper = self.sources.pid
+            if self.context.only_worker:
+                traces.unset_globals()
         emptying = iter(()) if whole else old_folders.emptying(self.session.config)
         monitor = pools.Monitor(self.context.directory)
         while True:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections import defaultdict
+from functools import cache
 from itertools import islice
 
 from muster_pytest import limits, state
@@ -19,6 +20,14 @@ def is_unset(value: object) -> bool:
     return id(type(value)) in PLAIN and not value
 
 
+@cache
+def unset_globals() -> list[tuple[dict[str, object], str]]:
+    """A template looks once for all its runners. Each of them would copy the pages of every module."""
+    spaces = map(vars, filter(state.is_own_module, _modules.copy().values()))
+    unset = ((space, name) for space in spaces for name, value in space.copy().items() if is_unset(value) and str(name)[:2] != "__")
+    return list(islice(unset, limits.TRACED_GLOBALS_MAX))
+
+
 class Traces:
     def __init__(self) -> None:
         # Globals of the project that no test has set yet. Holding their values would keep objects of tests alive.
@@ -26,9 +35,7 @@ class Traces:
         self.begin(0)
 
     def watch_globals(self) -> None:
-        spaces = map(vars, filter(state.is_own_module, _modules.copy().values()))
-        unset = ((space, name) for space in spaces for name, value in space.copy().items() if is_unset(value) and str(name)[:2] != "__")
-        self.unset = list(islice(unset, limits.TRACED_GLOBALS_MAX))
+        self.unset = unset_globals()
 
     def counts(self, setups_s: float) -> tuple[float, ...]:
         return setups_s, len(_environ), len(_path), len(self.unset)
