@@ -1,10 +1,7 @@
 """Entry. Kept to what any Python 3 can read, so that one that is too old can be told apart from a defect."""
 
 import gc
-import json
 import os
-import socket
-import struct
 import sys
 
 PYTHON_MIN = (3, 9)
@@ -15,6 +12,10 @@ def refuse(message):
     """Says why nothing can be run, to whoever wants the list of tests and to people."""
     path = os.environ.get("MUSTER_COLLECT_SOCKET")
     if path:
+        import json
+        import socket
+        import struct
+
         body = json.dumps({"type": "failed", "exit_code": 4, "message": message}).encode("utf-8", "replace")
         listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
@@ -64,12 +65,13 @@ def compile_beside(here: str) -> int:
     if child:
         return child
     try:
-        import py_compile
+        from importlib.machinery import SourceFileLoader
 
+        sys.dont_write_bytecode = False
         for name in [name for name in os.listdir(here) if name.endswith(".py") and name != last] + [last]:
             # The parent may have imported it meanwhile.
             if not os.path.exists(importlib.util.cache_from_source(os.path.join(here, name))):
-                py_compile.compile(os.path.join(here, name), doraise=True)
+                SourceFileLoader(name, os.path.join(here, name)).get_code(name)
     finally:
         os._exit(0)
 
@@ -78,10 +80,10 @@ def main():
     here = os.path.dirname(os.path.abspath(__file__))
     if sys.path and os.path.abspath(sys.path[0]) == here:
         del sys.path[0]
-    compiler = compile_beside(here)
     # Importing pytest makes many objects and hardly any garbage.
     collects = gc.isenabled()
     gc.disable()
+    compiler = compile_beside(here)
     reason = unfit()
     if reason:
         if compiler:
