@@ -55,6 +55,9 @@ run: tests may have changed either.
     early.py        ... and whether they begin before the template has loaded it
 
     child.py        turns a process into the runner of a slot
+    exits.py        ... and which exit handlers it takes over
+    native.py       ... also of compiled libraries
+    closing.py      ... and the files that it closes at its end
     anew.py         plugins that are another thing in a worker than in a controller
     processes.py    what a runner knows of processes that the template has started
     runner.py       executes tests
@@ -107,6 +110,7 @@ run: tests may have changed either.
     old_folders.py  pytest's cleanup of earlier runs
     measure.py      pytest-cov
     sources.py      ... and the sources for its reports, parsed ahead
+    tracers.py      coverage.py without pytest-cov, and profilers
     snapshots.py    syrupy, in sessions that had only some of the tests
     fixtures.py     in place of pytest-xdist, where it is not installed
 """

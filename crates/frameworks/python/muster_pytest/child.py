@@ -1,15 +1,13 @@
 """Turns a process that has loaded the suite into the runner of a slot."""
 
-import atexit
 import faulthandler
 import os
 import signal
 import sys
-import weakref
 from types import SimpleNamespace
 from typing import Any
 
-from muster_pytest import anew, capture, ci_lines, environment, junit, measure, opened, processes, recorders, terminal, wire
+from muster_pytest import anew, capture, ci_lines, environment, exits, junit, measure, opened, processes, recorders, terminal, wire
 
 _getsignal = signal.getsignal
 
@@ -140,8 +138,9 @@ def become_runner(session, context, workerinput):
     """In a process that was just forked, except for its connection."""
     config = session.config
     os.setpgid(0, 0)
-    forget_exits()
-    config.pluginmanager.get_plugin("muster").watch.opened.unshare()
+    watch = config.pluginmanager.get_plugin("muster").watch
+    exits.take_over(watch.exits)
+    watch.opened.unshare()
     environment.give_slot(context)
     capture.move(config, context.stdio)
     config.option.dist = "no"
@@ -166,14 +165,6 @@ def settle(session, context):
     junit.replace_writer(config)
     ci_lines.leave_to_template(config)
     return show_stacks(config)
-
-
-def forget_exits():
-    """What is to be done when the template exits is the template's to do."""
-    for finalizer in list(getattr(weakref.finalize, "_registry", ())):
-        finalizer.atexit = False
-    atexit._clear()
-    weakref.finalize._registered_with_atexit = False
 
 
 def show_stacks(config):

@@ -6,8 +6,7 @@ import sys
 
 import pytest
 
-from muster_pytest import bundle, capture, environment, frozen, opened, pools, processes, shutdown, wire
-from muster_pytest.heap import Heap
+from muster_pytest import bundle, capture, closing, environment, frozen, native, opened, pools, processes, shutdown, tracers, wire
 from muster_pytest.plugin import Plugin
 from muster_pytest.twins import Twins
 
@@ -32,6 +31,7 @@ def run(arguments):
     context = environment.take()
     pools.let_sleep(context)
     _hidden = hide()
+    tracers.forget_muster()
     if not context.one_slot:
         frozen.freeze()
     twins = Twins()
@@ -51,10 +51,11 @@ def run(arguments):
     if plugin.held is not None:
         plugin.held.release()
     if plugin.runner is not None:
+        processes.end_executors(plugin.runner)
         left = processes.end_left()
         plugin.watch.opened.note_own(plugin.runner.connection.descriptor)
         if not plugin.whole:
-            plugin.runner.journal.keep_left(left + processes.threads_left(plugin.runner, pools=False))
+            plugin.runner.journal.keep_left(left + processes.threads_left(plugin.runner))
             own = filter(None, (plugin.runner.context.stdio, context.directory, os.devnull))
             leave(exit_code_of_runner(plugin, code), plugin.watch.opened, tuple(own))
         processes.tell(left)
@@ -106,5 +107,6 @@ def leave(code, files, own):
     atexit._run_exitfuncs()
     capture.flush()
     if files.has_files(own):
-        Heap.now().flush_files()
+        closing.finish_files(files)
+    native.exit_if_measured(code)
     _exit(code)

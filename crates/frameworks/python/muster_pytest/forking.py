@@ -10,7 +10,7 @@ import warnings
 import weakref
 from time import monotonic
 
-from muster_pytest import capture, limits, threads
+from muster_pytest import capture, limits, native, threads
 from muster_pytest.heap import Heap
 
 _poll, _getppid, _fork = select.poll, os.getppid, os.fork
@@ -109,6 +109,8 @@ def look_at(watch):
         return "SIGCHLD was set while the suite was loaded"
     if adopts_orphans():
         return "the suite has made its process a subreaper"
+    if library := native.measured():
+        return f"{library} measures its coverage"
     torch = sys.modules.get("torch")
     if torch is not None and getattr(getattr(torch, "cuda", None), "is_initialized", bool)():
         return "CUDA was initialised while the suite was loaded"
@@ -144,6 +146,7 @@ def flush_files(opened) -> None:
     """Each forked process would write buffered data again."""
     if opened.has_files((os.devnull,)):
         Heap.now().flush_files()
+        native.flush_files()
 
 
 def fork_away(seeded, announce):

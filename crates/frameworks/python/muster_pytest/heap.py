@@ -25,7 +25,7 @@ class Heap:
         # A heap among its own objects would be a cycle. Each forked process would free it, and so copy every page.
         return cls(frozen.get_objects())
 
-    def instances(self, kind: type) -> list[Any]:
+    def instances(self, kind: type | tuple[type, ...]) -> list[Any]:
         # This loop runs in C, and touches only the types.
         return [self.objects[at] for at in compress(count(), map(issubclass, self.types, repeat(kind)))]
 

@@ -36,6 +36,8 @@ class Opened:
         self.before = set(filter(None, map(identity, descriptors())))
         self.memory_before = shared_memory()
         self.loops: IdleLoops | None = None
+        # In a forked process: what was open at the fork.
+        self.inherited: set[tuple[int, int, int] | None] = set()
 
     def note_own(self, descriptor: int) -> None:
         """This one is muster's or pytest's, not the suite's."""
@@ -75,6 +77,7 @@ class Opened:
             self.loops.renew()
         for descriptor in descriptors():
             known = identity(descriptor)
+            self.inherited.add(known)
             is_file = known is not None and known not in self.before and (stat.S_ISREG(known[2]) or stat.S_ISDIR(known[2]))
             if is_file and is_read_only(descriptor):
                 reopen(descriptor)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from muster_pytest.runner import Runner
 
-_kill, _poll, _open = os.kill, select.poll, open
+_kill, _poll, _open, _Thread = os.kill, select.poll, open, threading.Thread
 # Between two looks at one that is waited for.
 LOOK_MS = 20
 
@@ -57,13 +57,35 @@ def inherit(pids: Iterable[int]) -> None:
     popen._internal_poll, popen._try_wait = internal_poll, patient_wait
 
 
+def end_executors(runner: Runner) -> None:
+    """Lets them finish their work, as Python does when it exits. Python would wait without limit."""
+    handlers = getattr(threading, "_threading_atexits", [])
+
+    def run_handlers() -> None:
+        while handlers:
+            handlers.pop()()
+
+    if handlers and any(not thread.daemon and thread not in runner.threads for thread in threading.enumerate()):
+        ending = _Thread(target=run_handlers, daemon=True)
+        ending.start()
+        ending.join(limits.LEFT_END_S)
+
+
+def with_finalizer() -> set[int]:
+    """Has the ids of the workers of pools and of managers. A pool whose worker was killed would wait for its lock for ever."""
+    finalizers = getattr(sys.modules.get("multiprocessing.util"), "_finalizer_registry", {})
+    arguments = (argument for finalizer in [*finalizers.values()] for argument in finalizer._args or ())
+    return {id(each) for argument in arguments for each in (argument if type(argument) is list else [argument])}
+
+
 def end_left() -> list[str]:
     """Ends what tests have started by `multiprocessing` and left: Python would wait for it when it exits. The names of those
     that did not end by themselves."""
     module = sys.modules.get("multiprocessing.process")
     children = module.active_children() if module is not None else []
+    spared = with_finalizer()
     # Those of the template are inherited, and not this one's to end.
-    left = [child for child in children if child._parent_pid == os.getpid()]
+    left = [child for child in children if child._parent_pid == os.getpid() and id(child) not in spared]
     told: list[str] = []
     for end in (None, "terminate", "kill"):
         for child in left:
@@ -76,15 +98,11 @@ def end_left() -> list[str]:
     return told
 
 
-def threads_left(runner: Runner | None, pools: bool = True) -> list[str]:
+def threads_left(runner: Runner | None) -> list[str]:
     """Threads that still run, of those that tests have started, for which Python would wait when it exits."""
     if runner is None:
         return []
     left = [thread for thread in threading.enumerate() if not thread.daemon and thread not in runner.threads]
-    if not pools:
-        # Python itself ends the threads of an executor when it exits.
-        pooled = getattr(sys.modules.get("concurrent.futures.thread"), "_threads_queues", ())
-        left = [thread for thread in left if thread not in pooled]
     for thread in left:
         thread.join(limits.LEFT_END_S / len(left))
     return [f"thread {thread.name}" for thread in left if thread.is_alive()]

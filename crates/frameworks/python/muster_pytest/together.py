@@ -23,6 +23,7 @@ from muster_pytest import (
     scratch,
     snapshots,
     stores,
+    tracers,
 )
 
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ def reason(session: pytest.Session, wants_workers: bool = False) -> str:
 
 
 def of_gathering(session: pytest.Session, wants_workers: bool) -> str:
-    found = gathering.reason(session)
+    found = gathering.reason(session) or tracers.reason(session.config)
     if not wants_workers:
         return found or records.reason(session.items)
     muster = session.config.pluginmanager.get_plugin("muster")
