@@ -445,3 +445,23 @@ class TestMany:
         suite.muster(&["--slots", "1"]).exits(0).says("4102 selected = 4102 passed");
     }
 }
+
+/// The other slot is busy until the test between the two files of the group has run.
+#[test]
+fn files_within_a_group_get_a_new_process() {
+    let marked = |code: &str| format!("import pytest\n@pytest.mark.xdist_group('g')\ndef test_0(): {code}\n");
+    let (first, last) = (marked("import test_d; test_d.until('busy')"), marked("import wsgiref.validate"));
+    let between = "import test_d, wsgiref\ndef test_lacks_an_import(): test_d.note('ran'); wsgiref.validate\n";
+    let busy = "\
+import os, time, pytest
+def note(name): os.makedirs('.' + name, exist_ok=True)
+def until(name):
+    while not os.path.exists('.' + name): time.sleep(0.01)
+class TestInOneSlot:
+    @pytest.mark.parametrize('number', range(40))
+    def test_0(self, number): note('busy'); until('ran')
+";
+    let files = [("test_a.py", first.as_str()), ("test_b.py", between), ("test_c.py", &last), ("test_d.py", busy)];
+    let Some(suite) = Suite::new(&files) else { return };
+    suite.muster(&["--slots", "2"]).exits(1).says("42 passed + 1 failed").says("no attribute 'validate'");
+}

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use muster_proto::v1::Start;
 
 use super::process::Opening;
-use super::waiting::Waiting;
+use super::waiting::{Waiting, file_of};
 use crate::limits::GAP_WAIT_MS_MAX;
 
 /// Weight of the history in the average duration of a suite's tests.
@@ -19,8 +19,8 @@ pub(super) struct Suite {
     pub(super) average_us: u64,
     /// True if the tests share something that can exist only once on this machine.
     pub(super) one_runner: bool,
-    /// First index of each group that stays whole.
-    begins: BTreeMap<u32, u32>,
+    /// The groups that stay whole, by their numbers.
+    groups: BTreeMap<u32, WholeGroup>,
     /// The latest test with which a runner has begun a group.
     opening: Opening,
     /// Number of runners that were made for the suite.
@@ -33,12 +33,32 @@ pub(super) struct Suite {
     skips_gaps: bool,
 }
 
+struct WholeGroup {
+    /// Index of its first test.
+    begin: u32,
+    /// The file of its tests; `None` if they are in several.
+    file: Option<String>,
+}
+
 impl Suite {
     /// Returns a test's position. If its group stays whole, the test follows the others of the group.
     pub(super) fn place(&mut self, start: &Start, whole: bool) -> u64 {
         let index = start.task.unwrap_or_default().index;
-        let begin = if whole { *self.begins.entry(start.group).or_insert(index) } else { index };
+        let mut begin = index;
+        if whole {
+            let new = || WholeGroup { begin, file: Some(file_of(start).to_owned()) };
+            let group = self.groups.entry(start.group).or_insert_with(new);
+            group.file.take_if(|file| file != file_of(start));
+            begin = group.begin;
+        }
         u64::from(begin) << 32 | u64::from(index)
+    }
+
+    /// Returns true if a runner that stands `at` a test of this group has run later tests than the one at `next`. A group
+    /// of several files passes the files between them. Classes that interleave do not count: each would cost a process.
+    pub(super) fn goes_back(&self, at: u64, group: u32, next: u64) -> bool {
+        let has_files = || self.groups.get(&group).is_some_and(|group| group.file.is_none());
+        next <= at || (index_at(next) < index_at(at) && has_files())
     }
 
     /// Ends the `next` tests of a runner that stands `at` before the first one that is missing. A test with a lock gets
@@ -82,7 +102,10 @@ impl Suites {
     /// Returns the first index of a test's group if that stays whole, otherwise the test's own.
     pub(super) fn begin_of(&self, start: &Start) -> u32 {
         let task = start.task.unwrap_or_default();
-        self.known.get(&task.run).and_then(|suite| suite.begins.get(&start.group)).map_or(task.index, |begin| *begin)
+        self.known
+            .get(&task.run)
+            .and_then(|suite| suite.groups.get(&start.group))
+            .map_or(task.index, |group| group.begin)
     }
 
     pub(super) fn waiting(&self) -> usize {
@@ -170,7 +193,22 @@ impl Suites {
 
 #[cfg(test)]
 mod tests {
+    use muster_proto::v1::TaskRef;
+
     use super::*;
+
+    #[test]
+    fn only_a_group_of_several_files_passes_tests() {
+        let goes_back = |last: &str, next| {
+            let mut suite = Suite::default();
+            let [_, at, next] = [(0, "a.py::t", 7), (2, last, 7), (next, "b.py::t", 0)].map(|(index, item, group)| {
+                let start = Start { task: Some(TaskRef::at(1, index)), item: item.into(), group, ..Start::default() };
+                suite.place(&start, group > 0)
+            });
+            suite.goes_back(at, 7, next)
+        };
+        assert_eq!([goes_back("c.py::t", 1), goes_back("c.py::t", 3), goes_back("a.py::u", 1)], [true, false, false]);
+    }
 
     #[test]
     fn gaps_are_awaited_until_one_stays_open() {

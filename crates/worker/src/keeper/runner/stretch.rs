@@ -7,6 +7,7 @@
 
 use std::ops::Bound::{Excluded, Unbounded};
 
+use super::backlog::index_at;
 use super::gap::Gap;
 use super::waiting::{Pace, Stand, Waiting};
 use crate::limits::{STRETCH_AHEAD_FACTOR, STRETCH_TESTS_MAX, STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US};
@@ -54,14 +55,15 @@ fn taking_over(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> O
 }
 
 /// Returns the tests from that position on that are handed over at once. They are few, so that the rest can still be
-/// divided.
+/// divided. They are in the listed order, because an earlier test may need a new process.
 fn batch(waiting: &Waiting, from: u64, others: &[Stand], pace: Pace) -> Vec<u64> {
     let until = others.iter().filter_map(|other| other.at).filter(|at| *at > from).min().unwrap_or(u64::MAX);
     let (mut taken, mut taken_us) = (Vec::new(), 0);
     for (index, start) in waiting.range(from..until) {
         let most = if start.expected_us > 0 { STRETCH_TESTS_MAX } else { STRETCH_UNKNOWN_TESTS_MAX };
         let us = pace.of(start);
-        if !taken.is_empty() && (taken.len() >= most || taken_us + us > STRETCH_US) {
+        let is_full = taken.len() >= most || taken_us + us > STRETCH_US;
+        if taken.last().is_some_and(|last| is_full || index_at(*index) < index_at(*last)) {
             break;
         }
         taken.push(*index);
@@ -210,6 +212,12 @@ mod tests {
         let (mut waiting, begun) = (even(10, |_| 7), Stand { group: 7, ..at(0, 0) });
         waiting.remove(&0);
         assert_eq!(next(&waiting, Stand::default(), &[begun], pinned), Vec::<u64>::new());
+    }
+
+    #[test]
+    fn batch_ends_before_an_earlier_test() {
+        let waiting = suite(&[(0, 1_000, WHOLE_GROUP_MIN), (2, 1_000, WHOLE_GROUP_MIN), (1 << 32 | 1, 1_000, 0)]);
+        assert_eq!(next(&waiting, Stand::default(), &[], KNOWN), [0, 2]);
     }
 
     #[test]

@@ -122,7 +122,7 @@ impl Keeper {
             // A group of its own may arrive before the runner needs it, or another runner may reach these tests first.
             return true;
         }
-        if next.first().copied() <= runner.at && self.can_be_replaced(runner, now) {
+        if self.goes_back(runner, next[0]) && self.can_be_replaced(runner, now) {
             // What later tests have left in this process must not reach earlier ones.
             if runner.wants {
                 self.nothing_of_suite(slot, now, true);
@@ -154,6 +154,11 @@ impl Keeper {
     /// Returns true if the runner is one of several, and will not need more tests soon.
     fn is_busy(&self, runner: &Runner, now: Now) -> bool {
         stand(runner, self.pace(runner.run), now).busy_us > RECALL_MS * 1_000 && !self.is_whole(runner.run)
+    }
+
+    fn goes_back(&self, runner: &Runner, next: u64) -> bool {
+        let suite = self.runners.suites.known.get(&runner.run);
+        suite.zip(runner.at).is_some_and(|(suite, at)| suite.goes_back(at, runner.group, next))
     }
 
     /// Returns true if a new process may take the runner's slot. Leases may come one by one and in any order, so not
