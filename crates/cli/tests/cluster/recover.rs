@@ -39,7 +39,8 @@ fn daemon_restarts_killed_coordinator() {
     cluster.cluster("status").exits(0);
     daemon.signal(Signal::TERM);
     let done = daemon.wait().exits(0);
-    done.says(&format!("repair    start {lost}: {lost} is down")).does_not_say("failed");
+    // The event of a failed repair. A check that meets the kill also says "the connection failed".
+    done.says(&format!("repair    start {lost}: {lost} is down")).does_not_say("Z  failed");
 }
 
 #[test]
