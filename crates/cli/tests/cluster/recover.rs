@@ -39,8 +39,11 @@ fn daemon_restarts_killed_coordinator() {
     cluster.cluster("status").exits(0);
     daemon.signal(Signal::TERM);
     let done = daemon.wait().exits(0);
-    // The event of a failed repair. A check that meets the kill also says "the connection failed".
-    done.says(&format!("repair    start {lost}: {lost} is down")).does_not_say("Z  failed");
+    // A check that meets the kill rightly warns of its connection.
+    let is_of_kill = |line: &str| line.contains("Z  warning") && line.contains("the connection failed");
+    let mut lines = done.stdout.lines().chain(done.stderr.lines());
+    assert_eq!(lines.find(|line| line.contains("failed") && !is_of_kill(line)), None);
+    done.says(&format!("repair    start {lost}: {lost} is down"));
 }
 
 #[test]
