@@ -3,19 +3,22 @@
 //! beside its destination and then renamed.
 
 mod case;
+mod element;
+mod model;
 mod program;
 mod pytest;
 mod style;
 
-use std::io::{self};
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use element::Element;
+use model::{Kind, TestCase};
 use muster_frameworks::Framework;
 use muster_frameworks::pytest::listing::Listing;
 use muster_frameworks::pytest::names;
 use muster_proto::v1::{RunSummary, TaskRow};
-use quick_junit::{Property, TestSuite};
 pub(crate) use style::Style;
 
 use super::file::ReportFile;
@@ -23,7 +26,9 @@ use super::file::ReportFile;
 /// A JUnit file that is being written. It collects rows and writes one file at the end.
 pub(crate) struct Junit {
     file: ReportFile,
-    suite: TestSuite,
+    name: String,
+    properties: Vec<(String, String)>,
+    cases: Vec<TestCase>,
     style: Style,
 }
 
@@ -34,13 +39,14 @@ impl Junit {
     /// # Errors
     /// Fails if the directory cannot be written or `path` does not name a file.
     pub(crate) fn create(path: &Path, run_id: &str) -> io::Result<Self> {
-        Ok(Self { file: ReportFile::create(path, run_id)?, suite: TestSuite::new(run_id), style: Style::default() })
+        let (file, name) = (ReportFile::create(path, run_id)?, run_id.to_owned());
+        Ok(Self { file, name, properties: Vec::new(), cases: Vec::new(), style: Style::default() })
     }
 
     /// Sets the style for the rest of the report.
     pub(crate) fn set_style(&mut self, style: Style) {
         if !style.suite_name().is_empty() {
-            self.suite.name = names::xml(style.suite_name()).into();
+            self.name = names::xml(style.suite_name());
         }
         self.style = style;
     }
@@ -63,7 +69,7 @@ impl Junit {
             item => program::test_case(row, item, output),
         };
         case::forgive(&mut case, row);
-        self.suite.add_test_case(case);
+        self.cases.push(case);
     }
 
     /// Adds each property of the suite only once, although every process that runs tests records it.
@@ -71,9 +77,9 @@ impl Junit {
         let details = row.attempts.iter().filter_map(|attempt| attempt.report.as_ref()?.detail.as_ref());
         for own in details.flat_map(|detail| &detail.properties) {
             let Some(name) = own.key.strip_prefix(names::OF_SUITE) else { continue };
-            let property = Property::new(names::xml(name), names::xml(&own.value));
-            if !self.suite.properties.contains(&property) {
-                self.suite.properties.push(property);
+            let property = (names::xml(name), names::xml(&own.value));
+            if !self.properties.contains(&property) {
+                self.properties.push(property);
             }
         }
     }
@@ -81,36 +87,33 @@ impl Junit {
     /// Adds the parts of the suite that were skipped or could not be loaded.
     pub(crate) fn add_not_loaded(&mut self, listing: &Listing) {
         let skipped = listing.items.iter().filter(|item| !item.skipped.is_empty());
-        self.suite.add_test_cases(skipped.map(|item| pytest::skipped_module(item, &self.style)));
-        self.suite.add_test_cases(listing.problems.iter().map(|problem| pytest::not_loaded(problem, &self.style)));
+        self.cases.extend(skipped.map(|item| pytest::skipped_module(item, &self.style)));
+        self.cases.extend(listing.problems.iter().map(|problem| pytest::not_loaded(problem, &self.style)));
     }
 
     /// Writes the file and moves it to its place.
     ///
     /// # Errors
     /// Fails if the file cannot be written. An older file then remains unchanged.
-    pub(crate) fn finish(mut self, run: &RunSummary) -> io::Result<()> {
-        let suite = std::mem::replace(&mut self.suite, TestSuite::new(""));
-        let report = report(run, suite);
-        self.file.finish(|out| report.serialize(out).map_err(io::Error::other))
+    pub(crate) fn finish(self, run: &RunSummary) -> io::Result<()> {
+        let Self { file, name, mut properties, cases, .. } = self;
+        let own = [("run", run.run_id.as_str()), ("project", &run.project), ("verdict", run.verdict().word())];
+        properties.extend(own.map(|(name, value)| (format!("muster.{name}"), value.to_owned())));
+        let framework = run.options.as_ref().map_or("muster", |options| options.framework.as_str());
+        let time = Duration::from_millis(run.ended_wall_ms.saturating_sub(run.opened_wall_ms));
+        let count = |kind| cases.iter().filter(|case| case.status.kind == kind).count().to_string();
+        let begin = |tag, name| {
+            Element::new(tag)
+                .with("name", name)
+                .with("tests", cases.len().to_string())
+                .with("skipped", count(Kind::Skipped))
+        };
+        let (failures, errors) = (count(Kind::Failure), count(Kind::Error));
+        let root = begin("testsuites", framework).with("failures", &failures).with("errors", &errors).with_time(time);
+        let suite = begin("testsuite", &name).with("errors", errors).with("failures", failures).with_time(time);
+        let children = model::properties(properties).into_iter().chain(cases.into_iter().map(TestCase::into_element));
+        file.finish(|out| element::write_document(out, &[root, suite], children))
     }
-}
-
-fn report(run: &RunSummary, mut suite: TestSuite) -> quick_junit::Report {
-    let framework = run.options.as_ref().map_or("muster", |options| options.framework.as_str());
-    suite.set_time(Duration::from_millis(run.ended_wall_ms.saturating_sub(run.opened_wall_ms)));
-    suite.add_property(("muster.run", xml(&run.run_id).as_str()));
-    suite.add_property(("muster.project", xml(&run.project).as_str()));
-    suite.add_property(("muster.verdict", run.verdict().word()));
-    let mut report = quick_junit::Report::new(xml(framework));
-    report.set_time(Duration::from_millis(run.ended_wall_ms.saturating_sub(run.opened_wall_ms)));
-    report.add_test_suite(suite);
-    report
-}
-
-/// Removes the two characters that XML forbids but the library accepts. The library itself removes the others.
-fn xml(text: &str) -> String {
-    text.replace(['\u{fffe}', '\u{ffff}'], "")
 }
 
 #[cfg(test)]

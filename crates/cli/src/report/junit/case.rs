@@ -4,20 +4,15 @@ use std::time::Duration;
 
 use muster_frameworks::pytest::names;
 use muster_proto::v1::{Attempt, AttemptReport, Outcome, Quarantine, TaskResult, TaskRow};
-use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestRerun};
 
-use super::xml;
+use super::model::{Kind, Rerun, Status, TestCase};
 use crate::report::{attempt, sanitise};
 
 pub(super) fn test_case(row: &TaskRow) -> TestCase {
     let last = row.attempts.last();
-    let mut case = TestCase::new(xml(&sanitise::line(&row.name)), status(row));
+    let mut case = TestCase::new(sanitise::line(&row.name), status(row));
     if let Some(report) = last.and_then(|attempt| attempt.report.as_ref()) {
-        case.set_time(Duration::from_micros(report.wall_us));
-        let output = output(report);
-        if !output.is_empty() {
-            case.set_system_out(output);
-        }
+        (case.time, case.out) = (Some(Duration::from_micros(report.wall_us)), output(report));
     }
     add_properties(&mut case, row);
     case
@@ -27,13 +22,13 @@ pub(super) fn test_case(row: &TaskRow) -> TestCase {
 pub(super) fn add_detail(case: &mut TestCase, report: &AttemptReport) {
     let Some(detail) = &report.detail else { return };
     if !detail.file.is_empty() {
-        case.extra.insert("file".into(), names::xml(&detail.file).into());
+        case.add_attribute("file", names::xml(&detail.file));
     }
     if detail.line > 0 {
-        case.extra.insert("line".into(), detail.line.to_string().into());
+        case.add_attribute("line", detail.line.to_string());
     }
     for own in detail.properties.iter().filter(|own| own.key != muster_proto::SHOWN_FROM) {
-        case.add_property((names::xml(&own.key).as_str(), names::xml(&own.value).as_str()));
+        case.add_property(names::xml(&own.key), names::xml(&own.value));
     }
 }
 
@@ -41,88 +36,65 @@ pub(super) fn add_detail(case: &mut TestCase, report: &AttemptReport) {
 /// the verdict failed, so readers of the file must not count it either.
 pub(super) fn forgive(case: &mut TestCase, row: &TaskRow) {
     let Some(quarantine) = row.quarantine.as_ref().filter(|_| row.result().is_failure()) else { return };
-    let TestCaseStatus::NonSuccess { message, description, .. } = &case.status else { return };
     let Quarantine { owner, until, reason } = quarantine;
     let why = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
-    let said = message.as_ref().map_or(String::new(), |message| format!(", {}", message.as_str()));
-    let mut status = TestCaseStatus::skipped();
-    status.set_type("quarantined");
-    let text = format!("quarantined by {owner} until {until}{why}: {}{said}", row.result().word());
-    status.set_message(xml(&sanitise::line(&text)));
-    if let Some(description) = description {
-        status.set_description(description.as_str());
-    }
-    case.status = status;
+    let Status { message, text, .. } = std::mem::take(&mut case.status);
+    let said = message.map_or(String::new(), |message| format!(", {message}"));
+    let message = format!("quarantined by {owner} until {until}{why}: {}{said}", row.result().word());
+    case.status = Status { text, ..Status::new(Kind::Skipped, sanitise::line(&message)).labelled("quarantined") };
 }
 
 /// Adds muster's own data, for which the format has no field.
 pub(super) fn add_properties(case: &mut TestCase, row: &TaskRow) {
     let last = row.attempts.last();
-    case.add_property(("muster.index", row.index.to_string().as_str()));
-    case.add_property(("muster.result", row.result().word()));
-    case.add_property(("muster.attempts", row.attempts.len().to_string().as_str()));
+    case.add_property("muster.index", row.index.to_string());
+    case.add_property("muster.result", row.result().word());
+    case.add_property("muster.attempts", row.attempts.len().to_string());
     if let Some(cause) = muster_report::cause::Cause::of(row) {
-        case.add_property(("muster.cause", cause.id.as_str()));
+        case.add_property("muster.cause", cause.id);
     }
     if let Some(Quarantine { owner, until, .. }) = &row.quarantine {
-        let text = sanitise::line(&format!("{owner}, until {until}")).into_owned();
-        case.add_property(("muster.quarantined", xml(&text).as_str()));
+        case.add_property("muster.quarantined", sanitise::line(&format!("{owner}, until {until}")));
     }
     if let Some(last) = last {
-        case.add_property(("muster.worker", xml(&last.worker).as_str()));
+        case.add_property("muster.worker", &last.worker);
         let outcome = last.report.as_ref().map_or(Outcome::Unspecified, AttemptReport::outcome);
         if let Some(class) = outcome.class() {
-            case.add_property(("muster.class", format!("{class:?}").to_lowercase().as_str()));
+            case.add_property("muster.class", format!("{class:?}").to_lowercase());
         }
     }
 }
 
 /// Returns the status of a task: its last attempt, followed by the earlier unsuccessful ones.
-pub(super) fn status(row: &TaskRow) -> TestCaseStatus {
+pub(super) fn status(row: &TaskRow) -> Status {
     let bad: Vec<&Attempt> = row.attempts.iter().filter(|attempt| attempt::is_bad(attempt)).collect();
     let result = row.result();
     if matches!(result, TaskResult::Passed | TaskResult::Flaky) {
-        let mut status = TestCaseStatus::success();
-        status.add_reruns(bad.into_iter().map(rerun));
-        return status;
+        return Status { reruns: bad.into_iter().map(rerun).collect(), ..Status::default() };
     }
     if matches!(result, TaskResult::Skipped | TaskResult::Cancelled) {
-        let mut status = TestCaseStatus::skipped();
-        status.set_type(result.word());
-        status.set_message(xml(&row.reason));
-        return status;
+        return Status::new(Kind::Skipped, &row.reason).labelled(result.word());
     }
-    let mut status = TestCaseStatus::non_success(kind(result));
-    status.set_type(result.word());
+    let kind = kind(result.is_failure());
     let Some((last, earlier)) = bad.split_last() else {
         let reason = if row.reason.is_empty() { "no result was recorded" } else { &row.reason };
-        status.set_message(xml(reason));
-        return status;
+        return Status::new(kind, reason).labelled(result.word());
     };
     let report = last.report.clone().unwrap_or_default();
-    status.set_message(xml(&attempt::end(&report)));
-    let output = output(&report);
-    if !output.is_empty() {
-        status.set_description(output);
-    }
-    status.add_reruns(earlier.iter().copied().map(rerun));
-    status
+    let (text, reruns) = (output(&report), earlier.iter().copied().map(rerun).collect());
+    Status { text, reruns, ..Status::new(kind, attempt::end(&report)).labelled(result.word()) }
 }
 
 /// Returns a failure if the test itself is at fault. Everything else is an error, including a missing result.
-fn kind(result: TaskResult) -> NonSuccessKind {
-    if result.is_failure() { NonSuccessKind::Failure } else { NonSuccessKind::Error }
+fn kind(is_own_fault: bool) -> Kind {
+    if is_own_fault { Kind::Failure } else { Kind::Error }
 }
 
-pub(super) fn rerun(attempt: &Attempt) -> TestRerun {
+pub(super) fn rerun(attempt: &Attempt) -> Rerun {
     let report = attempt.report.clone().unwrap_or_default();
-    let own_fault = matches!(report.outcome(), Outcome::Failed | Outcome::TimedOut | Outcome::Crashed);
-    let mut rerun = TestRerun::new(if own_fault { NonSuccessKind::Failure } else { NonSuccessKind::Error });
-    rerun.set_time(Duration::from_micros(report.wall_us));
-    rerun.set_type(report.outcome().word());
-    rerun.set_message(xml(&attempt::end(&report)));
-    rerun.set_system_out(output(&report));
-    rerun
+    let kind = kind(matches!(report.outcome(), Outcome::Failed | Outcome::TimedOut | Outcome::Crashed));
+    let status = Status::new(kind, attempt::end(&report)).labelled(report.outcome().word());
+    Rerun { status, time: Duration::from_micros(report.wall_us), output: output(&report) }
 }
 
 /// Returns the part of the output that was kept.
@@ -134,5 +106,5 @@ pub(super) fn output(report: &AttemptReport) -> String {
         text.push_str(&format!("\n[{left_out} bytes left out]\n"));
     }
     text.push_str(&String::from_utf8_lossy(&report.output_tail));
-    xml(&text)
+    text
 }

@@ -4,28 +4,25 @@ use std::time::Duration;
 
 use muster_frameworks::programs;
 use muster_proto::v1::{AttemptReport, Outcome, TaskRow};
-use quick_junit::{TestCase, TestCaseStatus};
 
-use super::{case, xml};
+use super::case;
+use super::model::{Kind, Status, TestCase};
 use crate::report::{attempt, sanitise};
 
 /// Returns the `testcase`. `output` is the complete output of the last unsuccessful attempt, if it was fetched.
 pub(super) fn test_case(row: &TaskRow, item: &str, output: Option<&[u8]>) -> TestCase {
     let (program, name) = programs::of_item(item);
     let last = row.attempts.last().and_then(|attempt| attempt.report.as_ref());
-    let mut test = TestCase::new(xml(&sanitise::line(name)), status(row));
-    test.set_classname(xml(&sanitise::line(program)));
+    let mut test = TestCase::new(sanitise::line(name), status(row));
+    test.classname = Some(sanitise::line(program).into());
     if let Some(report) = last {
-        test.set_time(Duration::from_micros(report.wall_us));
+        test.time = Some(Duration::from_micros(report.wall_us));
         case::add_detail(&mut test, report);
     }
-    let text = match output {
-        Some(bytes) => xml(&String::from_utf8_lossy(bytes)),
+    test.out = match output {
+        Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
         None => last_word(row).map(case::output).unwrap_or_default(),
     };
-    if !text.is_empty() {
-        test.set_system_out(text);
-    }
     case::add_properties(&mut test, row);
     test
 }
@@ -38,27 +35,22 @@ fn last_word(row: &TaskRow) -> Option<&AttemptReport> {
 
 /// Returns the same status as for a command, but with the test's own message. The printed text appears only once, as
 /// the output.
-fn status(row: &TaskRow) -> TestCaseStatus {
+fn status(row: &TaskRow) -> Status {
     let mut status = case::status(row);
-    let report = last_word(row);
-    match (&mut status, report) {
-        (TestCaseStatus::Skipped { message, .. }, Some(report)) if row.reason.is_empty() => {
-            *message = Some(words(report).into());
-        }
-        (TestCaseStatus::NonSuccess { message, description, .. }, Some(report)) => {
+    let Some(report) = last_word(row) else { return status };
+    let words = || Some(sanitise::line(&report.message).into_owned());
+    match status.kind {
+        Kind::Skipped if row.reason.is_empty() => status.message = words(),
+        Kind::Failure | Kind::Error => {
             if report.outcome() == Outcome::Failed && !report.message.is_empty() {
-                *message = Some(words(report).into());
+                status.message = words();
             }
-            *description =
-                attempt::place(report).map(|place| xml(&format!("{place}: {}", attempt::end(report))).into());
+            status.text =
+                attempt::place(report).map(|place| format!("{place}: {}", attempt::end(report))).unwrap_or_default();
         }
-        _ => {}
+        Kind::Passed | Kind::Skipped => {}
     }
     status
-}
-
-fn words(report: &AttemptReport) -> String {
-    xml(&sanitise::line(&report.message))
 }
 
 #[cfg(test)]

@@ -6,9 +6,9 @@ use std::time::Duration;
 use muster_frameworks::pytest::listing::{Item, Problem};
 use muster_frameworks::pytest::names;
 use muster_proto::v1::{AttemptReport, Expectation, Outcome, TaskResult, TaskRow};
-use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 
 use super::case;
+use super::model::{Kind, Status, TestCase};
 use super::style::Style;
 use crate::report::attempt;
 
@@ -22,22 +22,16 @@ pub(super) fn test_case(row: &TaskRow, item: &str, output: Option<&[u8]>, style:
     let last = row.attempts.last().and_then(|attempt| attempt.report.as_ref());
     let text = Text::of(attempt::bad_attempts(row).and_then(|(bad, _)| bad.report.as_ref()), output);
     let mut test = TestCase::new(name, status(row, last, &text));
-    test.set_classname(names::xml(&prefixed(&style.options.prefix, &classname)));
-    if let Some(report) = last {
-        test.set_time(duration(report, style));
-    }
+    test.classname = Some(names::xml(&prefixed(&style.options.prefix, &classname)));
+    test.time = last.map(|report| duration(report, style));
     let is_left_out = row.result() == TaskResult::Passed && !style.wants_passing_output();
-    let [out, err] = if is_left_out { Default::default() } else { text.captured(style) };
-    if !out.is_empty() {
-        test.set_system_out(out);
-    }
-    if !err.is_empty() {
-        test.set_system_err(err);
+    if !is_left_out {
+        [test.out, test.err] = text.captured(style);
     }
     let detail = last.and_then(|report| report.detail.as_ref());
     let (file, line) = style.place(item, detail);
-    test.extra.extend(file.map(|file| ("file".into(), names::xml(&file).into())));
-    test.extra.extend(line.map(|line| ("line".into(), line.to_string().into())));
+    test.attributes.extend(file.map(|file| ("file".into(), names::xml(&file))));
+    test.attributes.extend(line.map(|line| ("line".into(), line.to_string())));
     for own in detail.into_iter().flat_map(|detail| &detail.properties) {
         add_property(&mut test, &own.key, &names::xml(&own.value), style);
     }
@@ -47,23 +41,20 @@ pub(super) fn test_case(row: &TaskRow, item: &str, output: Option<&[u8]>, style:
 
 /// Returns the `testcase` for a part of the suite that could not be loaded.
 pub(super) fn not_loaded(problem: &Problem, style: &Style) -> TestCase {
-    let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-    status.set_message(NOT_LOADED).set_description(names::xml(&console::strip_ansi_codes(&problem.text)));
-    without_run(&problem.item, status, style)
+    let text = names::xml(&console::strip_ansi_codes(&problem.text));
+    without_run(&problem.item, Status { text, ..Status::new(Kind::Error, NOT_LOADED) }, style)
 }
 
 /// Returns the `testcase` for a module that was skipped in a suite that could not be loaded.
 pub(super) fn skipped_module(module: &Item, style: &Style) -> TestCase {
-    let mut status = TestCaseStatus::skipped();
-    status.set_message("collection skipped").set_description(names::xml(&module.skipped));
+    let status = Status { text: names::xml(&module.skipped), ..Status::new(Kind::Skipped, "collection skipped") };
     without_run(&module.item, status, style)
 }
 
-fn without_run(item: &str, status: TestCaseStatus, style: &Style) -> TestCase {
+fn without_run(item: &str, status: Status, style: &Style) -> TestCase {
     let (classname, name) = names::junit_names(item);
-    let mut test = TestCase::new(name, status);
-    test.set_classname(names::xml(&prefixed(&style.options.prefix, &classname))).set_time(Duration::ZERO);
-    test
+    let classname = Some(names::xml(&prefixed(&style.options.prefix, &classname)));
+    TestCase { classname, time: Some(Duration::ZERO), ..TestCase::new(name, status) }
 }
 
 fn prefixed(prefix: &str, classname: &str) -> String {
@@ -83,20 +74,16 @@ fn add_property(test: &mut TestCase, key: &str, value: &str, style: &Style) {
     if let Some(name) = key.strip_prefix(names::ATTRIBUTE) {
         match name {
             "name" => test.name = value.into(),
-            "classname" => {
-                test.set_classname(value);
-            }
-            name if style.has_attribute(name) => {
-                test.extra.insert(name.into(), value.into());
-            }
+            "classname" => test.classname = Some(value.into()),
+            name if style.has_attribute(name) => test.add_attribute(name, value),
             _ => {}
         }
     } else if ![names::CALL_SECONDS, muster_proto::SHOWN_FROM].contains(&key) && !key.starts_with(names::OF_SUITE) {
-        test.add_property((names::xml(key).as_str(), value));
+        test.add_property(names::xml(key), value);
     }
 }
 
-fn status(row: &TaskRow, last: Option<&AttemptReport>, text: &Text) -> TestCaseStatus {
+fn status(row: &TaskRow, last: Option<&AttemptReport>, text: &Text) -> Status {
     let (Some(last), Some(detail)) = (last, last.and_then(|report| report.detail.as_ref())) else {
         return case::status(row);
     };
@@ -113,36 +100,25 @@ fn status(row: &TaskRow, last: Option<&AttemptReport>, text: &Text) -> TestCaseS
     }
 }
 
-fn skipped(kind: &str, message: &str, text: &str) -> TestCaseStatus {
-    let mut status = TestCaseStatus::skipped();
-    status.set_type(kind).set_message(message);
-    if !text.is_empty() {
-        status.set_description(text);
-    }
-    status
+fn skipped(label: &'static str, message: &str, text: &str) -> Status {
+    Status { text: text.to_owned(), ..Status::new(Kind::Skipped, message).labelled(label) }
 }
 
-fn failed(row: &TaskRow, last: &AttemptReport, message: &str, text: &Text) -> TestCaseStatus {
+fn failed(row: &TaskRow, last: &AttemptReport, message: &str, text: &Text) -> Status {
     let phase = last.detail.as_ref().map_or("", |detail| detail.phase.as_str());
-    let mut status = if attempt::is_error(last) {
-        let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
+    let status = if attempt::is_error(last) {
         // The plugin's message also names the phase.
         let said = message.strip_prefix(&format!("error at {phase}: ")).unwrap_or(message);
         let is_loading = message.starts_with("error while loading: ");
-        status.set_message(if is_loading { NOT_LOADED.into() } else { format!("failed on {phase} with \"{said}\"") });
-        status
+        Status::new(
+            Kind::Error,
+            if is_loading { NOT_LOADED.into() } else { format!("failed on {phase} with \"{said}\"") },
+        )
     } else {
-        let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-        status.set_message(message);
-        status
+        Status::new(Kind::Failure, message)
     };
-    if !text.traceback.is_empty() {
-        status.set_description(text.traceback.clone());
-    }
-    if let Some((_, earlier)) = attempt::bad_attempts(row) {
-        status.add_reruns(earlier.into_iter().map(case::rerun));
-    }
-    status
+    let earlier = attempt::bad_attempts(row).into_iter().flat_map(|(_, earlier)| earlier);
+    Status { text: text.traceback.clone(), reruns: earlier.map(case::rerun).collect(), ..status }
 }
 
 /// Output of pytest for one test, split into its parts.
