@@ -47,7 +47,8 @@ def unfit():
 def compile_beside(here: str) -> int:
     """Compiles muster's own files in a child, while this process imports pytest. Returns its id, or 0 without one.
 
-    It also writes bytecode where Python would not (PYTHONDONTWRITEBYTECODE, as in many containers)."""
+    Needed only if muster was built with another version of Python. It also writes bytecode where Python would not
+    (PYTHONDONTWRITEBYTECODE, as in many containers)."""
     import importlib.util
 
     # Compiled last: it stands for all.

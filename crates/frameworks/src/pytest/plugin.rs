@@ -1,5 +1,6 @@
 //! muster's own files for pytest. They are part of the program and are written to disk when needed.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ const ENTRY: &str = "muster_pytest";
 /// Folder in which the plugin keeps modules as pytest has rewritten them. Without it, the plugin keeps none.
 const REWRITTEN: &str = "rewritten";
 
-// `FILES` contains the name and text of each file. `build.rs` generates it.
+// `FILES` contains the name and content of each file. `build.rs` generates it.
 include!(concat!(env!("OUT_DIR"), "/pytest_plugin.rs"));
 
 /// Installs the files in a folder below `dir` that is named after their contents. Returns the path that replaces
@@ -39,10 +40,10 @@ pub fn install(dir: &Path) -> io::Result<PathBuf> {
 
 fn digest() -> u128 {
     let mut hash = Xxh3::new();
-    for (name, text) in FILES {
+    for (name, content) in FILES {
         hash.update(name.as_bytes());
         hash.update(&[0]);
-        hash.update(text.as_bytes());
+        hash.update(content);
         hash.update(&[0]);
     }
     hash.digest128()
@@ -57,16 +58,17 @@ fn unique() -> u64 {
 
 /// Returns true if the folder is complete. After a power failure, files may be missing or damaged.
 fn is_whole(home: &Path) -> bool {
-    FILES.iter().all(|(name, text)| fs::read(home.join(name)).is_ok_and(|there| there == text.as_bytes()))
+    FILES.iter().all(|(name, content)| fs::read(home.join(name)).is_ok_and(|there| there == *content))
 }
 
 fn write_all(dir: &Path) -> io::Result<()> {
-    for (name, text) in FILES {
-        let path = dir.join(name);
-        fs::create_dir_all(path.parent().unwrap_or(dir))?;
-        fs::write(path, text)?;
-    }
-    Ok(())
+    make_folders(dir)?;
+    FILES.iter().try_for_each(|(name, content)| fs::write(dir.join(name), content))
+}
+
+fn make_folders(dir: &Path) -> io::Result<()> {
+    let folders: BTreeSet<&Path> = FILES.iter().filter_map(|(name, _)| Path::new(name).parent()).collect();
+    folders.into_iter().try_for_each(|folder| fs::create_dir_all(dir.join(folder)))
 }
 
 /// Moves the whole folder if none exists yet. Otherwise replaces the files of the damaged folder one by one.
@@ -74,12 +76,8 @@ fn put_in_place(beside: &Path, home: &Path) -> io::Result<()> {
     if fs::rename(beside, home).is_ok() || is_whole(home) {
         return Ok(());
     }
-    for (name, _) in FILES {
-        let path = home.join(name);
-        fs::create_dir_all(path.parent().unwrap_or(home))?;
-        fs::rename(beside.join(name), path)?;
-    }
-    Ok(())
+    make_folders(home)?;
+    FILES.iter().try_for_each(|(name, _)| fs::rename(beside.join(name), home.join(name)))
 }
 
 #[cfg(test)]
@@ -103,11 +101,29 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let entry = install(dir.path()).expect("writable");
         let home = dir.path().join(entry.strip_prefix(dir.path()).expect("inside").iter().next().expect("a folder"));
-        let (name, text) = FILES[0];
-        fs::write(home.join(name), "cut o").expect("writable");
-        assert_eq!(install(dir.path()).expect("writable"), entry);
-        assert_eq!(fs::read_to_string(home.join(name)).expect("it is there"), text);
+        // The last file is bytecode, if the build has any.
+        for (name, content) in [FILES[0], FILES[FILES.len() - 1]] {
+            fs::write(home.join(name), "cut o").expect("writable");
+            assert_eq!(install(dir.path()).expect("writable"), entry);
+            assert_eq!(fs::read(home.join(name)).expect("it is there"), content);
+        }
         assert_eq!(fs::read_dir(dir.path()).expect("readable").count(), 2, "the files and the cache");
+    }
+
+    /// Tracebacks and coverage.py go by the file that the code names.
+    #[test]
+    fn bytecode_is_used_and_names_installed_source() {
+        let python = option_env!("MUSTER_BUILD_PYTHON").unwrap_or("python3");
+        if python.is_empty() {
+            return eprintln!("skipped: this build has no bytecode");
+        }
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let source = install(dir.path()).expect("writable").join("__main__.py");
+        let load = "import sys; from importlib.machinery import SourceFileLoader as Loader
+Loader.source_to_code = None
+print(Loader('m', sys.argv[1]).get_code('m').co_filename, end='')";
+        let done = std::process::Command::new(python).args(["-I", "-c", load]).arg(&source).output().expect("Python");
+        assert_eq!(String::from_utf8_lossy(&done.stdout), source.to_string_lossy(), "{done:?}");
     }
 
     #[test]
