@@ -129,6 +129,8 @@ pub(crate) const STRETCH_LEAD_PARTS: u64 = 16;
 pub(crate) const STRETCH_LONG_PARTS: u64 = 4;
 /// Shortest test or whole group that is worth a new process, if it would end last.
 pub(crate) const STRETCH_LONG_US: u64 = 100_000;
+/// Time that it takes to end a runner and to start another one in its slot.
+pub(crate) const STRETCH_RENEWAL_US: u64 = 100_000;
 /// Most work that other slots leave to a runner which would repeat it to check a failure.
 pub(crate) const CATCH_UP_US_MAX: u64 = 5_000_000;
 /// Time that a test may hold up those behind it in its runner, if another slot could run them.

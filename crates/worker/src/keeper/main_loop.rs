@@ -161,7 +161,7 @@ impl Keeper {
         let watch = (busy || !self.orphans.is_empty()).then(|| in_monotonic(self.watch_at_ms));
         let fence = (busy && self.until_ms > now.boottime_ms).then(|| self.until_ms - now.boottime_ms);
         let deliver = self.deliver_at_ms.map(in_monotonic);
-        let runners = self.runners_due_ms().map(in_monotonic);
+        let runners = self.runners_due_ms(now).map(in_monotonic);
         attempts.chain(watch).chain(fence).chain(deliver).chain(runners).min()
     }
 

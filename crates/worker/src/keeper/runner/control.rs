@@ -13,7 +13,7 @@ use crate::system::procfs;
 impl Keeper {
     /// Returns the times at which runners need attention if nothing else happens, in milliseconds on the monotonic
     /// clock.
-    pub(in crate::keeper) fn runners_due_ms(&self) -> impl Iterator<Item = u64> {
+    pub(in crate::keeper) fn runners_due_ms(&self, now: Now) -> impl Iterator<Item = u64> {
         let runners = self.slots.iter().filter_map(|slot| slot.runner.as_ref());
         // Runners get no answers while records are not yet written to the spool.
         let answers = self.unspooled.is_empty();
@@ -26,7 +26,8 @@ impl Keeper {
             let over = runner.session_over_ms.filter(|_| left).map(|since_ms| since_ms + SESSION_OVER_MS);
             let answer = hold.into_iter().chain(stay).chain(runner.gathers.until_ms()).chain(over);
             let answer = answer.filter(move |_| answers);
-            runner.expected_until_ms.into_iter().chain(self.recall_due_ms(runner)).chain(answer)
+            let help = [self.recall_due_ms(runner), self.renewal_due_ms(runner, now)].into_iter().flatten();
+            runner.expected_until_ms.into_iter().chain(help).chain(answer)
         });
         of_runners.chain(self.runners.suites.pauses_end_ms())
     }

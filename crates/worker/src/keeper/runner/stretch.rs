@@ -10,7 +10,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::backlog::index_at;
 use super::gap::Gap;
 use super::waiting::{Pace, Stand, Waiting};
-use crate::limits::{STRETCH_AHEAD_FACTOR, STRETCH_TESTS_MAX, STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US};
+use crate::limits::{
+    STRETCH_AHEAD_FACTOR, STRETCH_RENEWAL_US, STRETCH_TESTS_MAX, STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US,
+};
 
 /// Returns the positions of the next tests for a runner that stands at `own`. `others` are the other runners of the
 /// suite.
@@ -25,6 +27,14 @@ pub(super) fn has_parts(waiting: &Waiting, pace: Pace, count: usize) -> bool {
     let mut last = None;
     let parts = groups.filter(|group| !pace.together(last.replace(*group).unwrap_or(0), *group));
     parts.take(count).count() == count
+}
+
+/// Returns true if the `others` will finish all waiting tests before a new process could help.
+pub(super) fn is_nearly_done(waiting: &Waiting, others: &[Stand], pace: Pace) -> bool {
+    // An idle owner may need a new process itself, and then both would wait.
+    let ends_soon =
+        |gap: &Gap| gap.owner.is_some_and(|owner| owner.busy_us > 0 && owner.busy_us + gap.us < STRETCH_RENEWAL_US);
+    Gap::all(waiting, others, pace).iter().all(ends_soon)
 }
 
 /// Returns the next test after the runner's last one, unless another runner has begun there.
@@ -159,6 +169,16 @@ mod tests {
         assert_eq!(first(&waiting, at(70, 0), &others), Some(30));
         waiting.retain(|index, _| !(20..60).contains(index));
         assert_eq!(first(&waiting, at(70, 0), &others), Some(95));
+    }
+
+    #[test]
+    fn last_quick_tests_get_no_new_process() {
+        let is_done = |last_us, owner| is_nearly_done(&suite(&[(5, 1_000, 0), (6, last_us, 0)]), &[owner], KNOWN);
+        assert!(is_done(1_000, at(4, 1_000)));
+        assert!(!is_done(STRETCH_RENEWAL_US, at(4, 1_000)), "a waiting test is long");
+        assert!(!is_done(1_000, at(4, STRETCH_RENEWAL_US)), "the running test is long");
+        assert!(!is_done(1_000, at(7, 1_000)), "no runner reaches them");
+        assert!(!is_done(1_000, at(4, 0)), "their runner is idle");
     }
 
     #[test]

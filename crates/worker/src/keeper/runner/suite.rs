@@ -12,7 +12,9 @@ use super::pick::is_shared;
 use super::process::{Current, Runner, Stage, Template};
 use super::stretch;
 use super::waiting::{Pace, Stand};
-use crate::limits::{QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LOW, SUITE_TURN_MS};
+use crate::limits::{
+    QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LOW, STRETCH_RENEWAL_US, SUITE_TURN_MS,
+};
 
 /// Needs of a test that any runner of its suite can execute.
 pub(super) const ORDINARY: Needs = Needs { slots: 1, gpus: 0 };
@@ -180,8 +182,19 @@ impl Keeper {
         let Some(runner) = &self.slots[slot].runner else { return Vec::new() };
         let Some(suite) = self.runners.suites.known.get(&runner.run) else { return Vec::new() };
         let pace = self.pace(runner.run);
-        let own = stand(runner, pace, now);
-        stretch::next(&suite.waiting, own, &self.stands(runner.run, Some(slot), now), pace)
+        let others = self.stands(runner.run, Some(slot), now);
+        let next = stretch::next(&suite.waiting, stand(runner, pace, now), &others, pace);
+        let renews =
+            next.first().is_some_and(|first| self.goes_back(runner, *first) && self.can_be_replaced(runner, now));
+        if renews && stretch::is_nearly_done(&suite.waiting, &others, pace) { Vec::new() } else { next }
+    }
+
+    /// Returns the time at which the runner's test has taken so long that another slot's new process would help.
+    pub(super) fn renewal_due_ms(&self, runner: &Runner, now: Now) -> Option<u64> {
+        let due_ms = (runner.current.front()?.started_us + STRETCH_RENEWAL_US).div_ceil(1_000);
+        let may_help =
+            self.runners.suites.waiting_of(runner.run) > 0 && self.runners_of(runner.run).any(|other| other.wants);
+        (may_help && now.monotonic_ms < due_ms).then_some(due_ms)
     }
 
     fn pace(&self, run: u64) -> Pace {
