@@ -66,7 +66,11 @@ def prepares_class(cls):
 
 def class_name(item):
     parent = item.getparent(pytest.Class)
-    return parent.nodeid if parent is not None else ""
+    if parent is not None:
+        return parent.nodeid
+    # Functions in a block of pytest-describe share its variables, as methods share their class.
+    path = item.parent.nodeid.split("::") if isinstance(item, pytest.Function) else ()
+    return "::".join(path[:2]) if len(path) > 1 else ""
 
 
 def group(item):

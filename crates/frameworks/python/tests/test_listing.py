@@ -49,6 +49,32 @@ def test_places_are_those_of_pytest(suite, keeper):
     assert [[row["file"], row["line"]] for row in keeper.rows()] == json.loads((suite.folder / "places").read_text())
 
 
+def test_a_block_of_functions_counts_as_a_class(suite, keeper):
+    suite(
+        conftest="""
+        import pytest, types
+        class Block(pytest.Module):
+            def _getobj(self): return types.SimpleNamespace(**self.parent.obj.__dict__[self.name]())
+        def pytest_pycollect_makeitem(collector, name):
+            if name.startswith("describe_"):
+                block = Block.from_parent(collector, path=collector.path, nodeid=f"{collector.nodeid}::{name}")
+                block.name = name
+                return block
+        """,
+        test_a="""
+        def describe_till():
+            def test_outer(): pass
+            def describe_drawer():
+                def test_inner(): pass
+                return locals()
+            return locals()
+        def test_alone(): pass
+        """,
+    )
+    keeper.load()
+    assert [row["class"] for row in keeper.rows()] == ["test_a.py::describe_till"] * 2 + [""]
+
+
 def test_places_are_relative_to_where_pytest_was_called(suite, keeper):
     suite.folder.joinpath("below").mkdir()
     suite.folder.joinpath("below", "test_a.py").write_text("def test_0(): pass\n")
