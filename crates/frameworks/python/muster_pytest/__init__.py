@@ -32,6 +32,7 @@ run: tests may have changed either.
     singletons.py   ... which may lead through a getter
     surroundings.py ... and of its setups and fixtures
     together.py     why all tests must run in one process
+    rewriting.py    ... options and variables that rewrite expected results
     guards.py       ... code that refuses or counts workers
     gathering.py    ... hooks that gather something for the end
     records.py      ... fixtures that write something down at the end

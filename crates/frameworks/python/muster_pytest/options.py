@@ -191,3 +191,13 @@ def take_over(config, wishes, context):
     if getattr(option, "pastebin", None):
         wishes.ignore(f"--pastebin={option.pastebin}")
         option.pastebin = None
+
+
+def name_of(config: pytest.Config, dest: str) -> str:
+    """How the user knows an option."""
+    parser = config._parser
+    for group in (*parser._groups, parser._anonymous):
+        for option in group.options:
+            if option.dest == dest:
+                return option.names()[-1]
+    return dest

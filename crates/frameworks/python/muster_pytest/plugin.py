@@ -10,7 +10,7 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import artifacts, bottlenecks, contacts, early, guards, junit, scheduler, snapshots, timing, usage
+from muster_pytest import artifacts, bottlenecks, contacts, early, guards, junit, rewriting, scheduler, snapshots, timing, usage
 from muster_pytest.ahead import Helpers
 from muster_pytest.drivers import Drivers
 from muster_pytest.listing import Listener, Listing
@@ -278,7 +278,7 @@ class Plugin:
             # By this, plugins know that they have nothing to report or to tidy.
             session.config.option.collectonly = True
             # syrupy would still delete the snapshots of all tests, because none has used them.
-            vars(session.config.option).update(dict.fromkeys(together.rewriting_flags(session.config), False))
+            vars(session.config.option).update(dict.fromkeys(rewriting.switches(session.config), False))
         if role == "collect" or (role == "template" and self.context.collect and not self.listing.tests):
             return True
         if not self.context.one_slot:
@@ -310,7 +310,7 @@ class Plugin:
         """The list of tests, to whoever wants it."""
         listing, listener = self.listing, self.listener
         # Other processes will load the suite again.
-        more = {"rewrites": bool(together.rewriting(session.config))}
+        more = {"rewrites": bool(rewriting.asked_by(session.config))}
         if self.context.role == "collect":
             more = {"shape": shape.of(listing.tests), "imported": imported.files()}
             more |= written.header(session.config, bool(listing.one_process))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import os
-import re
 import signal
 from typing import TYPE_CHECKING
 
@@ -20,6 +19,7 @@ from muster_pytest import (
     opened,
     order,
     records,
+    rewriting,
     scratch,
     snapshots,
     stores,
@@ -29,8 +29,6 @@ from muster_pytest import (
 if TYPE_CHECKING:
     from types import FunctionType
 
-# Options of any plugin, or of the suite itself, by which expected results are written anew.
-REWRITES = re.compile(r"(^|_)(update|regen|regenerate|rewrite|overwrite|bless)(_|$)")
 # Attribute of `config.option`, how the user knows it, and what is shared.
 SHARING = (
     ("stepwise", "--stepwise", "goes on from the first test that failed"),
@@ -50,8 +48,6 @@ WITH_NEXT_TEST = ("pytest_runtest_protocol", "pytest_runtest_teardown")
 MEASURING = ("only", "enable", "json", "save", "autosave", "compare", "histogram")
 # Calls of a last hook that change nothing outside of its process.
 HARMLESS = frozenset(("exists", "getattr", "hasattr", "hookimpl", "isdir", "pop"))
-# What inline-snapshot does beside reporting.
-INLINE_CHANGES = ("create", "fix", "trim", "update", "review")
 
 
 def reason(session: pytest.Session, wants_workers: bool = False) -> str:
@@ -101,33 +97,8 @@ def of_options(config: pytest.Config) -> str:
     for dest, name, why in SHARING:
         if getattr(option, dest, None):
             return f"{name} {why}"
-    name = rewriting(config)
+    name = rewriting.asked_by(config)
     return f"{name} rewrites files that tests share" if name else ""
-
-
-def rewriting(config: pytest.Config) -> str:
-    """The option by which expected results are written anew; empty if there is none."""
-    option = config.option
-    inline = str(getattr(option, "inline_snapshot", None) or "")
-    if any(change in inline for change in INLINE_CHANGES):
-        return f"--inline-snapshot={inline}"
-    if getattr(option, "insta", None) not in (None, "auto", "update-none"):
-        return f"--insta {option.insta}"
-    return next((name_of(config, dest) for dest in rewriting_flags(config)), "")
-
-
-def rewriting_flags(config: pytest.Config) -> list[str]:
-    return [dest for dest, value in vars(config.option).items() if value is True and REWRITES.search(dest)]
-
-
-def name_of(config: pytest.Config, dest: str) -> str:
-    """How the user knows an option."""
-    parser = config._parser
-    for group in (*parser._groups, parser._anonymous):
-        for option in group.options:
-            if option.dest == dest:
-                return option.names()[-1]
-    return dest
 
 
 def of_plugins(session: pytest.Session) -> str:

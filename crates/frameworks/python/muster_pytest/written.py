@@ -6,7 +6,7 @@ import importlib
 import os
 from typing import TYPE_CHECKING
 
-from muster_pytest import gathering, journal, junit, together
+from muster_pytest import gathering, journal, junit, options, rewriting
 
 if TYPE_CHECKING:
     import pytest
@@ -42,14 +42,14 @@ def header(config: pytest.Config, one_process: bool) -> dict[str, object]:
         reports = coverage_reports(config, settings)
         joined |= reports
         joined_paths += [*reports.values(), settings.data_file]
-    rewriting = together.rewriting(config)
+    rewrites = rewriting.asked_by(config)
     return {
         "joins": not one_process and (can_add_coverage() if measures else bool(joined) or has_listener(config)),
         "joined": [*joined],
         "joined_paths": [relative(config, path) for path in joined_paths],
-        "writes": [*others, *filter(None, [rewriting])],
+        "writes": [*others, *filter(None, [rewrites])],
         "written": [relative(config, path) for path in paths],
-        "rewrites": bool(rewriting),
+        "rewrites": bool(rewrites),
         "cache": cache_directory(config),
     }
 
@@ -67,7 +67,7 @@ def cache_directory(config: pytest.Config) -> str:
 def asked(config: pytest.Config, dests: dict[str, str]) -> dict[str, str]:
     """Each of these options that is given, with its path."""
     given = {dest: getattr(config.option, holder, "") for dest, holder in dests.items() if getattr(config.option, dest, None)}
-    return {together.name_of(config, dest): path_of(value) for dest, value in given.items()}
+    return {options.name_of(config, dest): path_of(value) for dest, value in given.items()}
 
 
 def path_of(value: object) -> str:

@@ -74,6 +74,20 @@ def test_an_option_that_writes_expected_results(reason):
     assert reason("--update-menus", conftest=OPTION, test_a=TEST) == "--update-menus rewrites files that tests share"
 
 
+@pytest.mark.parametrize(("option", "rewrites"), [("--accept", True), ("--save-goldens", True), ("--accept-eula", False)])
+def test_other_words_for_writing_expected_results(reason, option, rewrites):
+    assert (option in reason(option, conftest=OPTION.replace("--update-menus", option), test_a=TEST)) == rewrites
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "rewrites"),
+    [("EXPECTTEST_ACCEPT", "1", True), ("UPDATE_GOLDEN", "False", False), ("NO_SNAPSHOT_UPDATE", "1", False), ("ACCEPT_EULA", "Y", False)],
+)
+def test_a_variable_that_writes_expected_results(reason, monkeypatch, name, value, rewrites):
+    monkeypatch.setenv(name, value)
+    assert reason(test_a=TEST) == f"{name} rewrites files that tests share" * rewrites
+
+
 @pytest.mark.parametrize(
     "text",
     [
