@@ -35,6 +35,7 @@ run: tests may have changed either.
     rewriting.py    ... options and variables that rewrite expected results
     guards.py       ... code that refuses or counts workers
     gathering.py    ... hooks that gather something for the end
+    unaware.py      ... and installed plugins that do
     records.py      ... fixtures that write something down at the end
     loops.py        ... or a loop over the tests that is not pytest's
 

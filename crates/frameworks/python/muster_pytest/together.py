@@ -24,6 +24,7 @@ from muster_pytest import (
     snapshots,
     stores,
     tracers,
+    unaware,
 )
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ def reason(session: pytest.Session, wants_workers: bool = False) -> str:
         or of_timer()
         or loops.wrapping(session.config)
         or of_last_test(session.config)
-        or ("" if wants_workers else of_failures(session) or snapshots.reason_for_one_process(session))
+        or ("" if wants_workers else of_failures(session) or snapshots.reason_for_one_process(session) or unaware.reason(session))
         or of_gathering(session, wants_workers)
         or of_junit(session.config)
         or of_locks(session)

@@ -1,0 +1,49 @@
+"""Tests which installed plugins keep a suite in one process."""
+
+import pytest
+
+PLUGIN = """
+rows = []
+def pytest_runtest_call(item): rows.append(item.name)
+def pytest_sessionfinish(): open("rows", "w").write(" ".join(rows))
+"""
+OPTIONS = "def pytest_addoption(parser): parser.addoption('--rows'); parser.addoption('--no-rows', action='store_true')\n"
+
+
+@pytest.fixture
+def reason(suite, keeper):
+    def load(plugin, *arguments):
+        tests = "def test_0(): pass\ndef test_1(): pass"
+        suite(**{"site-packages/acme.py": plugin}, conftest="pytest_plugins = ['acme']", test_a=tests)
+        keeper.load("-o", "pythonpath=site-packages", *arguments, env={"MUSTER_SLOTS": "2"})
+        return keeper.said("header")["one_process"]
+
+    return load
+
+
+@pytest.mark.parametrize(
+    ("plugin", "arguments", "name"),
+    [(PLUGIN, [], "acme"), (PLUGIN + OPTIONS, ["--rows=all"], "--rows"), (PLUGIN + OPTIONS, ["-o", "addopts=--rows all"], "--rows")],
+    ids=["no options", "option", "addopts"],
+)
+def test_a_plugin_that_sums_up_gets_one_process(reason, plugin, arguments, name):
+    assert reason(plugin, *arguments).startswith(f"{name} sums up what one process has seen")
+
+
+@pytest.mark.parametrize(
+    ("plugin", "arguments"),
+    [
+        pytest.param(PLUGIN + OPTIONS, [], id="only installed"),
+        pytest.param(PLUGIN + OPTIONS, ["--no-rows"], id="switched off"),
+        pytest.param(PLUGIN, ["-n", "2"], id="workers are wanted"),
+        pytest.param(PLUGIN + "def is_worker(config): return hasattr(config, 'workerinput')", [], id="knows of workers"),
+        pytest.param(PLUGIN.replace("call(item)", "logreport(report)").replace("item.name", "report.when"), [], id="reads reports"),
+        pytest.param("def pytest_runtest_call(): pass\ndef pytest_sessionfinish(): print('end')", [], id="gathers nothing"),
+    ],
+)
+def test_other_plugins_leave_the_suite_parallel(reason, plugin, arguments):
+    assert reason(plugin, *arguments) == ""
+
+
+def test_known_plugins_leave_the_suite_parallel(reason):
+    assert reason("", "-p", "teamcity.pytest_plugin", "--teamcity", "-p", "pyfakefs.pytest_plugin", "-p", "timeout", "--timeout=99") == ""
