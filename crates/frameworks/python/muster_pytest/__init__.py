@@ -59,6 +59,7 @@ run: tests may have changed either.
     child.py        turns a process into the runner of a slot
     exits.py        ... and which exit handlers it takes over
     native.py       ... also of compiled libraries
+    finalizers.py   ... and the objects that it ends
     closing.py      ... and the files that it closes at its end
     anew.py         plugins that are another thing in a worker than in a controller
     processes.py    what a runner knows of processes that the template has started

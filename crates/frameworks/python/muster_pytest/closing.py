@@ -23,17 +23,14 @@ DATABASE = ("_sqlite3", "Connection")
 
 
 def finish_files(files: opened.Opened) -> None:
-    """Files that were open at the fork are only flushed."""
+    """Files that were open at the fork are only flushed. A suite is not forked with a database that it can write."""
     # One pass over all objects. The abstract classes would be slow there, and are streams anyway.
     plain = (kind for module, name, _ in WRAPPERS if type(kind := class_of(module, name)) is type)
     heap = Heap(Heap.now().instances((_io._IOBase, class_of(*DATABASE), *plain)))
     heap.flush_files()
     for module, name, attribute in WRAPPERS:
         for wrapper in heap.instances(class_of(module, name)):
-            # It is closed already, or has no real file. Python also ignores errors here.
-            with contextlib.suppress(Exception):
-                if opened.identity(getattr(wrapper, attribute).fileno()) not in files.inherited:
-                    getattr(wrapper, "cleanup", wrapper.close)()
+            finish(wrapper, attribute, files)
     # Another thread could be in the middle of a query.
     for connection in heap.instances(class_of(*DATABASE)) if threading.active_count() == 1 else ():
         # It belongs to a thread that has ended. SQLite reads its journal next time.
@@ -41,6 +38,20 @@ def finish_files(files: opened.Opened) -> None:
             connection.close()
     heap.flush_files()
     native.flush_files()
+
+
+def finish(wrapper: Any, attribute: str, files: opened.Opened) -> None:
+    """As in Python, an error fails nothing."""
+    try:
+        file = getattr(wrapper, attribute)
+        if opened.identity(file.fileno()) in files.inherited:
+            return
+    except Exception:  # noqa: BLE001 - it is closed already, or has no real file.
+        return
+    try:
+        getattr(wrapper, "cleanup", wrapper.close)()
+    except Exception as error:  # noqa: BLE001 - its file may be any object.
+        sys.stderr.write(f"muster: cannot close {getattr(file, 'name', 'a file')}, which a test has left open: {error}\n")
 
 
 def class_of(module: str, name: str) -> Any:

@@ -57,7 +57,7 @@ def run(arguments):
         if not plugin.whole:
             plugin.runner.journal.keep_left(left + processes.threads_left(plugin.runner))
             own = filter(None, (plugin.runner.context.stdio, context.directory, os.devnull))
-            leave(exit_code_of_runner(plugin, code), plugin.watch.opened, tuple(own))
+            leave(exit_code_of_runner(plugin, code), plugin, tuple(own))
         processes.tell(left)
         plugin.watch.opened.note_own(plugin.runner.words.descriptor)
     if plugin.template is not None:
@@ -75,7 +75,7 @@ def run(arguments):
     if threads:
         processes.tell(threads)
     if threads or context.role in ("collect", "report"):
-        leave(code, plugin.watch.opened, ())
+        leave(code, plugin, ())
     return code
 
 
@@ -102,10 +102,12 @@ def exit_code_of_runner(plugin, code):
     return int(plugin.runner.leftover_failed or plugin.runner.added.has_failed)
 
 
-def leave(code, files, own):
+def leave(code, plugin, own):
     """Ends this process as Python does, but for threads that a test left running: they do not keep it."""
     atexit._run_exitfuncs()
+    plugin.finalizers.run()
     capture.flush()
+    files = plugin.watch.opened
     if files.has_files(own):
         closing.finish_files(files)
     native.exit_if_measured(code)

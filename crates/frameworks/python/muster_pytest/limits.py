@@ -36,6 +36,8 @@ SAMPLE_FILES_S = 3
 # Time for the tests of a sample that have left traces, and for each of its two other parts.
 SAMPLE_TRACES_S = 2.0
 SAMPLE_OTHERS_S = 0.3
+# Objects that are searched for the parts of an object, to order their finalizers.
+FINALIZER_OBJECTS_MAX = 100
 # Globals that are looked at after each test.
 TRACED_GLOBALS_MAX = 500
 # Directory entries that are searched for files which tests have changed.

@@ -13,6 +13,7 @@ from muster_pytest import garbage, imported, loops, measure, old_folders, option
 from muster_pytest import artifacts, bottlenecks, contacts, early, guards, junit, rewriting, scheduler, snapshots, timing, usage
 from muster_pytest.ahead import Helpers
 from muster_pytest.drivers import Drivers
+from muster_pytest.finalizers import Finalizers
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.replay import journals
 from muster_pytest.rewritten import Cache
@@ -40,6 +41,7 @@ class Plugin:
         self.rewritten = Cache()
         self.helpers = Helpers(self.rewritten)
         self.drivers = Drivers()
+        self.finalizers = Finalizers()
         if not context.one_slot:
             self.rewritten.start()
             self.drivers.watch()
@@ -358,7 +360,7 @@ class Plugin:
             handover.leave_tests(session.config, self.context, [*self.listing.tests])
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
         self.template.finished = self.loops.reports if looped else None
-        runner = self.template.serve(why, self.whole, self.watch.opened)
+        runner = self.template.serve(why, self.whole, self.watch.opened, self.finalizers)
         if runner is None and self.context.only_worker and not self.context.independent:
             times = [record["times"] for record in self.template.found if "times" in record]
             bottlenecks.tell(times, self.context.slots, self.listing.can_divide)

@@ -33,7 +33,7 @@ class Template:
         self.exited_well = False
         self.sources = sources.Helper(context.directory)
 
-    def serve(self, why, whole, opened):
+    def serve(self, why, whole, opened, finalizers):
         """Until `finish`; None then. In a forked process, and in one that is to run the `whole` suite: its runner."""
         limit = {"runners_max": self.context.runners_max} if self.context.runners_max else {}
         if whole:
@@ -47,6 +47,7 @@ class Template:
             self.context.helper = self.sources.pid
             if self.context.only_worker:
                 traces.unset_globals()
+            finalizers.leave_to_template()
         emptying = iter(()) if whole else old_folders.emptying(self.session.config)
         monitor = pools.Monitor(self.context.directory)
         while True:
@@ -67,7 +68,7 @@ class Template:
                 return self.become_session(message)
             if kind != "fork":
                 raise ValueError(f"the keeper sent a {kind!r}, which is not known")
-            runner = self.fork(message)
+            runner = self.fork(message, finalizers)
             if runner is not None:
                 return runner
 
@@ -94,10 +95,13 @@ class Template:
         self.connection.greet = runner.greet
         return runner
 
-    def fork(self, message):
+    def fork(self, message, finalizers):
         began = _monotonic()
         context = self.place(message)
         workerinput = child.worker_input(self.session.config, context)
+        if any(child.own_implementations(self.session.config, "pytest_configure_node")):
+            # These hooks may have made more objects.
+            finalizers.leave_to_template()
         try:
             forked = forking.fork_away(self.seeded, partial(self.announce, context.id))
         except OSError as error:

@@ -1,6 +1,7 @@
 """Tests that a runner finishes what Python would finish at its exit, and leaves the template's things alone."""
 
 import importlib
+import shelve
 import sys
 import zipfile
 
@@ -114,6 +115,51 @@ def test_a_database_that_is_left_open_loses_its_journal(suite, keeper):
     folder = suite(test_a=f"import sqlite3\ndef test_0(): global kept; kept = sqlite3.connect('shop.db'); kept.executescript({script!r})")
     assert keeper.run_all().results["test_a.py::test_0"]["outcome"] == "passed"
     assert [path.name for path in folder.glob("shop.*")] == ["shop.db"]
+
+
+SERVER = """
+import os
+class Server:
+    def __init__(self, name, part=None): self.name, self.parts = name, {"first": [part]}
+    def __del__(self, open=open):
+        with open("stopped", "a") as file: print(self.name, file=file)
+class Proxy(Server): pass
+kept = [Server("loaded")]
+"""
+
+
+def test_objects_of_tests_end_before_their_parts(suite, keeper):
+    folder = suite(
+        library=SERVER,
+        conftest="import library\ndef pytest_configure_node(node): library.kept.append(library.Server('node'))",
+        test_a="""
+        from library import *
+        def test_0():
+            outer = Proxy("outer")
+            outer.parts["second"] = Server("middle", Server("inner"))
+            kept.append(outer)
+        """,
+    )
+    assert keeper.run_all().results["test_a.py::test_0"]["outcome"] == "passed"
+    assert (folder / "stopped").read_text().split() == ["outer", "middle", "inner"]
+    assert keeper.finish() == (0, "")
+    assert sorted((folder / "stopped").read_text().split()[3:]) == ["loaded", "node"]
+
+
+def test_a_shelf_that_is_left_open_is_saved(suite, keeper):
+    test = "global kept; kept = shelve.open('shop', writeback=True); kept['sold'] = []; kept['sold'].append(1)"
+    folder = suite(test_a=f"import shelve\ndef test_0(): {test}")
+    keeper.run_all()
+    with shelve.open(str(folder / "shop")) as shelf:
+        assert shelf["sold"] == [1]
+
+
+@pytest.mark.parametrize(("kept", "message"), [("Till()", "ignored in Till.__del__"), ("gzip.open('/dev/full', 'w')", "close /dev/full")])
+def test_an_error_at_the_end_is_shown(suite, keeper, kept, message):
+    suite(test_a=f"import gzip\nclass Till:\n    def __del__(self): 1 / 0\ndef test_0(): global kept; kept = {kept}")
+    runner = keeper.run_all()
+    assert message in runner.stdio_text()
+    assert keeper.finish()[0] == 0
 
 
 def test_a_runner_waits_for_the_work_of_an_executor(suite, keeper):
