@@ -58,18 +58,18 @@ def package_of(function: FunctionType) -> str:
 
 
 def mentions_workers(package: str) -> bool:
-    """Also true if its source cannot be read."""
     modules = [module for name, module in sys.modules.copy().items() if name.partition(".")[0] == package]
     paths = [path for module in modules if type(path := getattr(module, "__dict__", {}).get("__file__")) is str and path.endswith(".py")]
-    try:
-        return not paths or any(WORKERS.search(source(path)) for path in paths)
-    except OSError:
-        return True
+    return any(WORKERS.search(source(path)) for path in paths)
 
 
 def source(path: str) -> bytes:
-    with open(path, "rb") as file:
-        return file.read()
+    """Empty if it cannot be read: one process is then the safe choice."""
+    try:
+        with open(path, "rb") as file:
+            return file.read()
+    except OSError:
+        return b""
 
 
 def options_of(config: pytest.Config, package: str) -> set[str]:

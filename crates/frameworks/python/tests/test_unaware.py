@@ -45,5 +45,10 @@ def test_other_plugins_leave_the_suite_parallel(reason, plugin, arguments):
     assert reason(plugin, *arguments) == ""
 
 
+@pytest.mark.parametrize("file", ["gone.py", "compiled.so"])
+def test_a_plugin_without_source_is_not_trusted(reason, file):
+    assert reason(f"{PLUGIN}__file__ = {file!r}").startswith("acme sums up")
+
+
 def test_known_plugins_leave_the_suite_parallel(reason):
     assert reason("", "-p", "teamcity.pytest_plugin", "--teamcity", "-p", "pyfakefs.pytest_plugin", "-p", "timeout", "--timeout=99") == ""
