@@ -1,16 +1,14 @@
 //! Tests adapters from the outside. The models of the projects below `fixtures/adapters` define the result of each
 //! test. The examples must pass, and invalid configurations must be refused.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
-use support::fixture::copy;
-use support::model::Model;
-use support::{Done, Sandbox};
+use crate::support::fixture::copy;
+use crate::support::model::Model;
+use crate::support::{Done, Sandbox};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/adapters");
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/adapters");

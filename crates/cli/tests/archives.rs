@@ -1,14 +1,12 @@
 //! Finished runs of a cluster leave the memory of its coordinators. They survive the loss of the coordinator that
 //! archived them. The test uses real processes and kills one of them.
 
-mod support;
-
 use std::net::TcpListener;
 use std::path::PathBuf;
 
+use crate::support::{Running, Sandbox, until};
 use muster_client::Client;
 use muster_proto::v1::{NodesReply, RunSummary};
-use support::{Running, Sandbox, until};
 
 /// Three coordinators and a worker.
 struct Cluster {

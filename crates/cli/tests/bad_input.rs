@@ -1,7 +1,5 @@
 //! Bad input must give a clear message and the right exit code, and must not lose any data.
 
-mod support;
-
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
@@ -9,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use support::{Sandbox, until};
+use crate::support::{Sandbox, until};
 
 fn root() -> bool {
     rustix::process::geteuid().is_root()
@@ -41,7 +39,7 @@ fn as_nobody(sandbox: &Sandbox, args: &[&str]) -> Option<(Option<i32>, String)> 
     }
     fs::set_permissions(sandbox.path(""), Permissions::from_mode(0o755)).expect("our own directory");
     let mut command = Command::new("setpriv");
-    command.args(["--reuid=65534", "--regid=65534", "--clear-groups", "--", support::MUSTER]).args(args);
+    command.args(["--reuid=65534", "--regid=65534", "--clear-groups", "--", crate::support::MUSTER]).args(args);
     command.current_dir(sandbox.path("")).env_remove("MUSTER_DATA_DIR").env("HOME", "/nonexistent");
     let done = command.output().expect("setpriv is a part of every Debian");
     let said = [done.stdout, done.stderr].concat();
@@ -51,7 +49,7 @@ fn as_nobody(sandbox: &Sandbox, args: &[&str]) -> Option<(Option<i32>, String)> 
 #[test]
 fn another_local_user_is_refused() {
     let sandbox = Sandbox::new();
-    let nodes = support::nodes::Nodes::start(&sandbox, 1);
+    let nodes = crate::support::nodes::Nodes::start(&sandbox, 1);
     let Some((code, said)) = as_nobody(&sandbox, &["runs", "--cluster", nodes.address(0)]) else { return };
     assert!(code == Some(6) && said.contains("65534"), "{code:?}: {said}");
     sandbox.run(&nodes.line("runs")).exits(0);

@@ -1,8 +1,6 @@
 //! Tests `muster run` on cargo projects.
 
-#[path = "cargo/settings.rs"]
 mod settings;
-mod support;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use support::{Done, Sandbox};
+use crate::support::{Done, Sandbox};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/cargo");
 
@@ -429,7 +427,8 @@ fn tests_do_not_see_capture_variables() {
 #[test]
 fn bypassing_muster_is_an_error() {
     let project = Project::new("workspace");
-    let script = format!("case $1 in */surroundings-*) exit 0;; esac\nexec {} capture \"$@\"\n", support::MUSTER);
+    let script =
+        format!("case $1 in */surroundings-*) exit 0;; esac\nexec {} capture \"$@\"\n", crate::support::MUSTER);
     let path = runner(&project, &script);
     // A wrapper of cargo sets a runner that muster cannot know.
     let config = format!("target.{}.runner='{}'", triple(), path.display());

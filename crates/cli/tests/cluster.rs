@@ -1,43 +1,26 @@
 //! Runs three coordinators and four workers as real processes. Some of them exit, stop, or come back in the middle of a
 //! run.
 
-#[path = "cluster/audit.rs"]
 mod audit;
-#[path = "cluster/command.rs"]
 mod command;
-#[path = "cluster/config.rs"]
 mod config;
-#[path = "cluster/doctor.rs"]
 mod doctor;
-#[path = "cluster/growing.rs"]
 mod growing;
-#[path = "cluster/hosts.rs"]
 mod hosts;
-#[path = "cluster/killers.rs"]
 mod killers;
-#[path = "cluster/monitor.rs"]
 mod monitor;
-#[path = "cluster/reading.rs"]
 mod reading;
-#[path = "cluster/recover.rs"]
 mod recover;
-#[path = "cluster/refusals.rs"]
 mod refusals;
-#[path = "cluster/removed.rs"]
 mod removed;
-#[path = "cluster/rig.rs"]
 mod rig;
-#[path = "cluster/service.rs"]
 mod service;
-#[path = "cluster/sites.rs"]
 mod sites;
-#[path = "cluster/slow_readers.rs"]
 mod slow_readers;
-mod support;
 
+use crate::support::{Done, Running, Sandbox, published, until};
 use rig::Cluster;
 use rustix::process::Signal;
-use support::{Done, Running, Sandbox, published, until};
 
 /// Four workers that each run one task at a time.
 const FOUR: &str = "--workers 4 --slots 1";

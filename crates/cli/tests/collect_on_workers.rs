@@ -1,14 +1,12 @@
 //! Tests `--collect worker`: a worker lists the tests where they will run. The machine that submits the run needs
 //! nothing of their environment.
 
-mod support;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::support::nodes::Nodes;
+use crate::support::{Done, Running, Sandbox, until};
 use rustix::process::Signal;
-use support::nodes::Nodes;
-use support::{Done, Running, Sandbox, until};
 
 /// Twelve tests, of which one fails.
 const SUITE: &str = "import pytest\n\n@pytest.mark.parametrize('n', range(12))\ndef test_n(n):\n    assert n != 7\n";
@@ -23,7 +21,7 @@ struct Rig {
 impl Rig {
     /// Returns `None` if pytest is not installed. A message has then been printed.
     fn new(files: &[(&str, &str)]) -> Option<Self> {
-        let python = support::python::python()?;
+        let python = crate::support::python::python()?;
         let sandbox = Sandbox::new();
         let nodes = Nodes::start(&sandbox, 1);
         let rig = Self { sandbox, nodes, python };

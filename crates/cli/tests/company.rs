@@ -1,13 +1,11 @@
 //! Tests that fail or crash only because of other tests in their process. Alone they pass, but the run must fail, as it
 //! does with the plain tool. The other way round, a test that needs the others must pass after a kill has separated them.
 
-mod support;
-
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use support::nodes::Nodes;
-use support::{Done, Sandbox};
+use crate::support::nodes::Nodes;
+use crate::support::{Done, Sandbox};
 
 const CARGO_TOML: &str = "[package]\nname = \"shop\"\nversion = \"0.1.0\"\nedition = \"2021\"\n[workspace]\n";
 const ONE_THREAD: &str = "-- --test shop -- --test-threads 1";
@@ -115,7 +113,7 @@ fn cargo_crash_after_another_test_stays_a_crash() {
 
 #[test]
 fn pytest_crash_after_another_test_stays_a_crash() {
-    let Some(python) = support::python::python() else { return };
+    let Some(python) = crate::support::python::python() else { return };
     let tests = "import os\nclass TestShop:\n    closed = []\n    def test_a(self): self.closed.append(1)\n    \
                  def test_b(self):\n        if self.closed: os.abort()\n";
     let options = format!("--python {}", python.display());
@@ -230,7 +228,7 @@ fn skip_on_another_worker_does_not_undo_a_failure() {
 
 #[test]
 fn retry_that_does_not_run_its_test_keeps_the_failure() {
-    let Some(python) = support::python::python() else { return };
+    let Some(python) = crate::support::python::python() else { return };
     for verb in ["skip", "xfail"] {
         let tests = format!(
             "import os, pytest\ndef test_a():\n    if os.path.exists('$NOTED'): pytest.{verb}('tried')\n    \

@@ -1,14 +1,12 @@
 //! Kills `muster` with SIGKILL repeatedly in the middle of a run. Results must be kept and not repeated. At most the
 //! running tasks may run again, and the ledger must close.
 
-mod support;
-
 use std::collections::BTreeMap;
 
+use crate::support::{Sandbox, until};
 use muster_client::Client;
 use muster_frameworks::command;
 use muster_proto::v1::{AddTasks, OpenRun};
-use support::{Sandbox, until};
 
 /// Writes tasks that append their number to `effects`. Tasks in `held` then wait until `open` exists, or for the fifo.
 fn jobs(sandbox: &Sandbox, count: usize, held: std::ops::Range<usize>) {

@@ -1,11 +1,9 @@
 //! Tests that files come back from the workers of a cluster, if the user has asked for them.
 
-mod support;
-
 use std::path::Path;
 
-use support::nodes::Nodes;
-use support::{Done, Running, Sandbox};
+use crate::support::nodes::Nodes;
+use crate::support::{Done, Running, Sandbox};
 
 /// A cluster, and a pytest project with the option `--bless`.
 struct Rig {
@@ -17,7 +15,7 @@ struct Rig {
 
 impl Rig {
     fn new(workers: usize, tests: &str) -> Option<Self> {
-        let (python, sandbox) = (support::python::python()?, Sandbox::new());
+        let (python, sandbox) = (crate::support::python::python()?, Sandbox::new());
         let nodes = Nodes::start(&sandbox, 1);
         let workers = (1..=workers).map(|n| nodes.worker(&sandbox, &format!("w{n}"), "--slots 1")).collect();
         let rig = Self { workers, nodes, sandbox, python };

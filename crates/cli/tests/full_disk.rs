@@ -2,14 +2,12 @@
 //! lose no acknowledged result. With free space, the run must continue. If it is a worker's disk, other workers must do
 //! its work. The tests mount a small tmpfs, which needs root.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use support::nodes::Nodes;
-use support::{Sandbox, published, until};
+use crate::support::nodes::Nodes;
+use crate::support::{Sandbox, published, until};
 
 /// A small file system that is unmounted at the end of the test.
 struct SmallDisk(PathBuf);

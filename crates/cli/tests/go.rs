@@ -1,17 +1,11 @@
 //! Runs the projects below `fixtures/go` with muster. Each test must end as the fixture's model says, and passed tests
 //! must run only once.
 
-#[path = "go/json.rs"]
 mod json;
-#[path = "go/linking.rs"]
 mod linking;
-#[path = "go/output.rs"]
 mod output;
-#[path = "go/settings.rs"]
 mod settings;
-#[path = "go/sizes.rs"]
 mod sizes;
-mod support;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -20,10 +14,10 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::support::model::Model;
+use crate::support::nodes::Nodes;
+use crate::support::{Done, Sandbox, fixture};
 use serde_json::Value;
-use support::model::Model;
-use support::nodes::Nodes;
-use support::{Done, Sandbox, fixture};
 
 const HOME: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures/go");
 

@@ -1,12 +1,10 @@
 //! Tests Go packages that run while other packages are still being built. A script replaces Go and builds when the test
 //! tells it to.
 
-mod support;
-
 use std::path::PathBuf;
 
+use crate::support::{Running, Sandbox, until};
 use rustix::process::Signal;
-use support::{Running, Sandbox, until};
 
 /// Script that replaces `go`. It runs each package's program as `-exec` says, and waits between the two packages until
 /// the test continues it.

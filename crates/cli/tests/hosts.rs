@@ -1,15 +1,13 @@
 //! Tests machines that run out of memory, whose clocks jump, or on which a worker is killed, in the middle of a run.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use support::nodes::Nodes;
-use support::{Running, Sandbox, until};
+use crate::support::nodes::Nodes;
+use crate::support::{Running, Sandbox, until};
 
 /// Prints a clear message that a test is skipped. Fails in CI, where the test must run.
 fn skipped(why: &str) {
@@ -82,7 +80,7 @@ fn attempts(sandbox: &Sandbox, nodes: &Nodes) -> BTreeMap<String, Vec<serde_json
 
 #[test]
 fn out_of_memory_test_fails_alone() {
-    let Some(python) = support::python::python() else { return };
+    let Some(python) = crate::support::python::python() else { return };
     let sandbox = Sandbox::new();
     let names = ["w1", "w2", "w3", "w4"];
     let groups: Result<Vec<Group>, String> = names.iter().map(|name| Group::new(name, 192 << 20)).collect();

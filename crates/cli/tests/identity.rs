@@ -1,19 +1,15 @@
 //! A cluster that authenticates its callers: real coordinators, a real worker and clients over TLS, and every kind of
 //! caller that is refused.
 
-#[path = "identity/audit.rs"]
 mod audit;
-#[path = "identity/secrets.rs"]
 mod secrets;
-mod support;
-#[path = "identity/workers.rs"]
 mod workers;
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
+use crate::support::{Done, Running, Sandbox, until};
 use muster_identity::{Tls, TlsFiles};
-use support::{Done, Running, Sandbox, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// An authority with certificates for three nodes, a worker and a client, and a file of tokens.

@@ -1,10 +1,8 @@
 //! The first Ctrl-C lets running tasks finish, the second kills them, and the third exits at once. SIGTERM stops
 //! running tasks at once. Nothing is corrupted.
 
-mod support;
-
+use crate::support::{Running, Sandbox, until};
 use rustix::process::Signal;
-use support::{Running, Sandbox, until};
 
 /// Starts two tasks that each wait for their own fifo, followed by more tasks.
 fn start(sandbox: &Sandbox, task: &str) -> Running {

@@ -1,10 +1,8 @@
 //! A process of pytest dies on a worker that lives on. The run must not wait for its end, nor hide what died with it.
 
-mod support;
-
+use crate::support::nodes::Nodes;
+use crate::support::{Running, Sandbox, until};
 use rustix::process::{Pid, Signal, kill_process};
-use support::nodes::Nodes;
-use support::{Running, Sandbox, until};
 
 const SHOP: &str = "\
 def first():
@@ -40,7 +38,7 @@ struct Cluster {
 
 impl Cluster {
     fn start(workers: &[&str], slots: u32, tests: &str) -> Option<Self> {
-        let (python, sandbox) = (support::python::python()?.display().to_string(), Sandbox::new());
+        let (python, sandbox) = (crate::support::python::python()?.display().to_string(), Sandbox::new());
         let nodes = Nodes::start(&sandbox, 1);
         let _workers = workers.iter().map(|name| nodes.worker(&sandbox, name, &format!("--slots {slots}"))).collect();
         for (name, text) in [("pytest.ini", ""), ("shop.py", SHOP), ("helpers.py", HELPERS), ("test_a.py", tests)] {

@@ -1,10 +1,8 @@
 //! Tests of monitoring with real coordinators: access over TLS, and events when users change workers.
 
-mod support;
-
+use crate::support::nodes::Nodes;
+use crate::support::{Sandbox, until};
 use muster_identity::{Tls, TlsFiles};
-use support::nodes::Nodes;
-use support::{Sandbox, until};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// Sends one HTTP/1.1 request, with a token if there is one. Returns the whole answer.

@@ -1,8 +1,6 @@
 //! Values, paths and result files in the forms that scripts and other tools leave.
 
-mod support;
-
-use support::Sandbox;
+use crate::support::Sandbox;
 
 fn with_job() -> Sandbox {
     let sandbox = Sandbox::new();

@@ -1,9 +1,7 @@
 //! `[[override]]` in `muster.toml` and the retry options: which failures are retried, and for how many tasks of a run.
 
-mod support;
-
-use support::Sandbox;
-use support::suite::Suite;
+use crate::support::Sandbox;
+use crate::support::suite::Suite;
 
 /// Returns a command that fails with this exit code in its first `times` executions. Every execution appends a line to
 /// `effects`.

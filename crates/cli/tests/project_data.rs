@@ -1,12 +1,10 @@
 //! Tests that muster stores project data outside the project and removes it after the project is deleted.
 
-mod support;
-
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use support::{Done, Sandbox};
+use crate::support::{Done, Sandbox};
 
 fn run_in(sandbox: &Sandbox, dir: &Path, line: &str) -> Done {
     let mut command = sandbox.muster(line.split(' '));

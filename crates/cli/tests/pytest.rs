@@ -1,15 +1,13 @@
 //! Compares `muster run` with pytest itself on the same suite: the same tests end the same way, and a killed process
 //! costs only one test.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::Path;
 
+use crate::support::suite::Suite;
+use crate::support::{Sandbox, until};
 use rustix::process::Signal;
-use support::suite::Suite;
-use support::{Sandbox, until};
 
 const ENDS: &str = "\
 import pytest

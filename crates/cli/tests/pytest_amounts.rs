@@ -1,12 +1,10 @@
 //! Tests of pytest suites whose tests hold locks, or amounts such as GPUs.
 
-mod support;
-
 use std::collections::BTreeSet;
 
-use support::Done;
-use support::nodes::Nodes;
-use support::suite::Suite;
+use crate::support::Done;
+use crate::support::nodes::Nodes;
+use crate::support::suite::Suite;
 
 const MODULE: &str = "\
 import os, pytest

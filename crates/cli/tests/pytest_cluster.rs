@@ -1,13 +1,11 @@
 //! Tests of how the workers of a cluster share a pytest suite.
 
-mod support;
-
-use support::nodes::Nodes;
-use support::{Sandbox, until};
+use crate::support::nodes::Nodes;
+use crate::support::{Sandbox, until};
 
 /// Runs a suite on two workers with two slots each. Returns the lines that it has written to `$NOTED`.
 fn run(files: &[(String, &str)], counts: &str) -> Option<Vec<String>> {
-    let python = support::python::python()?;
+    let python = crate::support::python::python()?;
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
     let _workers = ["w1", "w2"].map(|name| nodes.worker(&sandbox, name, "--slots 2"));
@@ -172,7 +170,7 @@ def test_b():
     open('$DIR/started', 'a').write('once\\n')
     while not os.path.exists('$DIR/go'): time.sleep(0.01)
 ";
-    let Some(python) = support::python::python() else { return };
+    let Some(python) = crate::support::python::python() else { return };
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
     let first = nodes.worker(&sandbox, "w1", "--slots 1");

@@ -1,14 +1,12 @@
 //! Tests of pytest that kill their process or leave things behind: each costs only itself, and its result says how.
 
-mod support;
-
 use std::path::Path;
 
+use crate::support::junit::Junit;
+use crate::support::python::python_with_plugins;
+use crate::support::suite::{Suite, Task};
+use crate::support::until;
 use rustix::process::{Pid, Signal, kill_process};
-use support::junit::Junit;
-use support::python::python_with_plugins;
-use support::suite::{Suite, Task};
-use support::until;
 
 const KILLED: &str = "\
 import os, signal, pytest

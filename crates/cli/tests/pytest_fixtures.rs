@@ -1,10 +1,8 @@
 //! Runs each project below `fixtures/pytest` with pytest itself and with muster. The same tests end the same way, and
 //! setup and teardown are the same. The fixture's model names each difference with its reason.
 
-mod support;
-
-use support::fixture::Fixture;
-use support::python::python_with_plugins;
+use crate::support::fixture::Fixture;
+use crate::support::python::python_with_plugins;
 
 macro_rules! fixtures {
     ($($name:ident)*) => {$(

@@ -1,8 +1,6 @@
 //! Tests of a suite's own hooks around the loop over its tests.
 
-mod support;
-
-use support::suite::Suite;
+use crate::support::suite::Suite;
 
 const STEPS: (&str, &str) = (
     "test_a.py",

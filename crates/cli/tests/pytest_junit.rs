@@ -1,10 +1,8 @@
 //! The JUnit file of a pytest suite follows pytest's own options for it.
 
-mod support;
-
 use std::collections::BTreeMap;
 
-use support::suite::Suite;
+use crate::support::suite::Suite;
 
 const TESTS: &str = "\
 import logging, subprocess, sys

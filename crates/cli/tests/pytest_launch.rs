@@ -1,14 +1,12 @@
 //! Ways to start pytest: scripts around Python, and plugins that are loaded by hand.
 
-mod support;
-
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use support::Done;
-use support::suite::Suite;
+use crate::support::Done;
+use crate::support::suite::Suite;
 
 const TWO_TESTS: (&str, &str) = ("test_a.py", "def test_a(): pass\ndef test_b(worker_id): pass\n");
 

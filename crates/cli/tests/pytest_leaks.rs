@@ -1,8 +1,6 @@
 //! Tests that leave something changed, so that later tests fail in pytest.
 
-mod support;
-
-use support::suite::Suite;
+use crate::support::suite::Suite;
 
 #[test]
 fn changed_working_directory_is_named() {

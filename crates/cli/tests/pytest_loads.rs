@@ -1,8 +1,6 @@
 //! pytest suites that each slot loads by itself, and those that cannot be loaded twice.
 
-mod support;
-
-use support::suite::Suite;
+use crate::support::suite::Suite;
 
 const TESTS: &str = "\
 import pytest

@@ -1,8 +1,6 @@
 //! Runs pytest suites on three or more slots.
 
-mod support;
-
-use support::suite::Suite;
+use crate::support::suite::Suite;
 
 /// The second failure comes only after the keeper knows of the first: that process has been told to end.
 const ONE_SERVER: &str = "\

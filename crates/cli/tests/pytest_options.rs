@@ -1,11 +1,9 @@
 //! Options that muster takes over, when the suite's hooks set or use them.
 
-mod support;
-
 use std::collections::BTreeSet;
 
-use support::nodes::Nodes;
-use support::suite::Suite;
+use crate::support::nodes::Nodes;
+use crate::support::suite::Suite;
 
 const TESTS: &str = "\
 import pytest

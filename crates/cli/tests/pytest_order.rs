@@ -1,9 +1,7 @@
 //! Tests of the process that runs each pytest test, and of the tests that run before it.
 
-mod support;
-
-use support::suite::Suite;
-use support::until;
+use crate::support::suite::Suite;
+use crate::support::until;
 
 /// State that muster does not see before the tests run.
 const SHOP: (&str, &str) =

@@ -1,9 +1,7 @@
 //! What pytest would have printed of a test is shown once, with that test.
 
-mod support;
-
-use support::nodes::Nodes;
-use support::suite::Suite;
+use crate::support::nodes::Nodes;
+use crate::support::suite::Suite;
 
 const TESTS: &str = "\
 import logging

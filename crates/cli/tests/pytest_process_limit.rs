@@ -1,11 +1,9 @@
 //! The number of processes that the options and hooks of pytest-xdist ask for.
 
-mod support;
-
 use std::collections::BTreeSet;
 
-use support::nodes::Nodes;
-use support::suite::Suite;
+use crate::support::nodes::Nodes;
+use crate::support::suite::Suite;
 
 /// Each process has a database to itself, and there are two.
 const TWO_DATABASES: &str = "\

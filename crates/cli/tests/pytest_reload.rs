@@ -1,10 +1,8 @@
 //! A pytest suite is loaded again after one of its processes was killed, and its tests still get pytest's results.
 
-mod support;
-
+use crate::support::suite::Suite;
+use crate::support::{Done, Running, until};
 use rustix::process::{Pid, Signal, kill_process};
-use support::suite::Suite;
-use support::{Done, Running, until};
 
 /// `/proc/self` gives the process id without making muster load the suite in each slot.
 const KILLS_THE_LOADER: &str = "\

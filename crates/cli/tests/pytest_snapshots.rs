@@ -1,11 +1,9 @@
 //! syrupy fails a session for snapshots that no test has used, or deletes them. That must happen as in plain pytest, and
 //! never because a session had only some of the tests.
 
-mod support;
-
-use support::nodes::Nodes;
-use support::suite::Suite;
-use support::{Done, Sandbox};
+use crate::support::nodes::Nodes;
+use crate::support::suite::Suite;
+use crate::support::{Done, Sandbox};
 
 const TESTS: &str = "\
 import os, pytest
@@ -24,7 +22,7 @@ const SNAPSHOTS: &str = "__snapshots__/test_a.ambr";
 
 /// Returns a suite whose snapshots have the version 1.
 fn suite(tests: &str) -> Option<Suite> {
-    let suite = Suite { python: support::python::python_with_syrupy()?, sandbox: Sandbox::new() };
+    let suite = Suite { python: crate::support::python::python_with_syrupy()?, sandbox: Sandbox::new() };
     let conftest = format!("import os\nos.environ['BESIDE'] = {:?}\n", suite.sandbox.path(""));
     for (name, text) in [("pytest.ini", ""), ("conftest.py", &conftest), ("test_a.py", tests), ("version", "1")] {
         suite.sandbox.write(name, text);

@@ -1,12 +1,10 @@
 //! `[[quarantine]]` in `muster.toml`: tests that are known to be unreliable still run, are counted in a separate line,
 //! and do not fail the run.
 
-mod support;
-
+use crate::support::nodes::Nodes;
+use crate::support::suite::Suite;
+use crate::support::{Sandbox, until};
 use muster_client::{Access, Client};
-use support::nodes::Nodes;
-use support::suite::Suite;
-use support::{Sandbox, until};
 
 const COMMANDS: &str = "net/a\tsh -c 'echo no; exit 3'\nnet/b\ttrue\nsound\ttrue\n";
 

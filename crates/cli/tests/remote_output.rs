@@ -1,10 +1,8 @@
 //! Tests that any node can serve the output of remote tasks, and that lost output is reported as lost.
 
-mod support;
-
+use crate::support::nodes::Nodes;
+use crate::support::{Sandbox, until};
 use rustix::process::Signal;
-use support::nodes::Nodes;
-use support::{Sandbox, until};
 
 #[test]
 fn every_node_gives_identical_output() {

@@ -1,12 +1,10 @@
 //! Workers join late, drain, and leave in order while a run continues.
 
-mod support;
-
 use std::collections::BTreeMap;
 
+use crate::support::nodes::Nodes;
+use crate::support::{Sandbox, until};
 use rustix::process::Signal;
-use support::nodes::Nodes;
-use support::{Sandbox, until};
 
 /// Returns the number of times that each task took effect.
 fn effects(sandbox: &Sandbox) -> BTreeMap<String, usize> {

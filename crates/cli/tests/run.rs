@@ -1,8 +1,6 @@
 //! `muster run` on commands, from the outside: results, ledger, exit codes, reports.
 
-mod support;
-
-use support::Sandbox;
+use crate::support::Sandbox;
 
 #[test]
 fn option_lists_may_end_in_a_comma() {

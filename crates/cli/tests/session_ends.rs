@@ -1,10 +1,8 @@
 //! Tests that the end of a pytest session counts on a cluster, and when a finished run is shown again.
 
-mod support;
-
-use support::nodes::Nodes;
-use support::suite::Suite;
-use support::{Done, Sandbox};
+use crate::support::nodes::Nodes;
+use crate::support::suite::Suite;
+use crate::support::{Done, Sandbox};
 
 /// Makes the session fail at its end if the option `limit` is `high`.
 const CONFTEST: &str = "\
@@ -26,7 +24,7 @@ fn on_cluster(sandbox: &Sandbox, nodes: &Nodes, line: &str) -> Done {
 
 #[test]
 fn failed_session_end_fails_the_run() {
-    let Some(python) = support::python::python() else { return };
+    let Some(python) = crate::support::python::python() else { return };
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
     let _worker = nodes.worker(&sandbox, "w1", "--slots 2");
@@ -48,7 +46,7 @@ fn failed_session_end_fails_the_run() {
 
 #[test]
 fn session_that_a_plugin_fails_is_failed() {
-    let Some(python) = support::python::python() else { return };
+    let Some(python) = crate::support::python::python() else { return };
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
     let _worker = nodes.worker(&sandbox, "w1", "--slots 1");
@@ -114,7 +112,7 @@ def pytest_runtest_logreport():
 
 #[test]
 fn reports_of_all_workers_are_joined() {
-    let Some(python) = support::python::python() else { return };
+    let Some(python) = crate::support::python::python() else { return };
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
     let workers = ["w1", "w2"].map(|name| nodes.worker(&sandbox, name, "--slots 1"));

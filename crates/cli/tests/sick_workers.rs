@@ -1,12 +1,10 @@
 //! Workers where tests fail that pass elsewhere: other workers check the failures, the circuits of the bad workers
 //! open, and a user may quarantine them.
 
-mod support;
-
 use std::process::Command;
 
-use support::nodes::Nodes;
-use support::{Running, Sandbox, until};
+use crate::support::nodes::Nodes;
+use crate::support::{Running, Sandbox, until};
 
 /// Starts a sick worker: it has a higher nice value than the other workers, and the tests of [`suite`] fail there.
 fn sick_worker(sandbox: &Sandbox, nodes: &Nodes, name: &str) -> Running {

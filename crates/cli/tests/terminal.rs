@@ -1,16 +1,14 @@
 //! Tests of the output on a real terminal, and of the run after the terminal is closed.
 
-mod support;
-
 use std::fs::File;
 use std::io::Read;
 use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
-use support::suite::Suite;
-use support::terminal::open;
-use support::{Sandbox, until};
+use crate::support::suite::Suite;
+use crate::support::terminal::open;
+use crate::support::{Sandbox, until};
 
 /// A terminal of 80 columns that remembers what was written to it.
 struct Terminal {

@@ -1,12 +1,10 @@
 //! Several terminals in one project: one process hosts the coordinator, and the other ones join it and take over when
 //! it dies.
 
-mod support;
-
 use std::process::Stdio;
 
+use crate::support::{Sandbox, until};
 use rustix::process::Signal;
-use support::{Sandbox, until};
 
 /// The task decides whether to wait before it reports its start.
 fn blocked(sandbox: &Sandbox, name: &str) {

@@ -1,16 +1,14 @@
 //! Traces of real runs, as a collector receives them.
 
-mod support;
-
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 
+use crate::support::suite::Suite;
+use crate::support::{Done, Sandbox};
 use muster_proto::Message;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
-use support::suite::Suite;
-use support::{Done, Sandbox};
 
 const JOB: &str = "00-000000000000000000000000000000ab-00000000000000cd-01";
 

@@ -1,15 +1,13 @@
 //! Workers that do not have the files of a project receive them complete and unchanged.
 
-mod support;
-
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use support::nodes::Nodes;
-use support::{Done, Running, Sandbox, until};
+use crate::support::nodes::Nodes;
+use crate::support::{Done, Running, Sandbox, until};
 
 /// A cluster, and a project whose directory does not belong to any worker.
 struct Rig {
@@ -205,7 +203,7 @@ fn partial_workspace_is_not_reused() {
 
 #[test]
 fn remote_pytest_names_are_kept() {
-    let Some(python) = support::python::python() else { return };
+    let Some(python) = crate::support::python::python() else { return };
     let rig = Rig::new(3, 2);
     rig.write("conftest.py", "import pytest\n");
     rig.write("sub/helper.py", "VALUE = 7\n");
@@ -225,7 +223,7 @@ fn remote_pytest_names_are_kept() {
 
 #[test]
 fn ignored_files_are_sent_or_named() {
-    let Some(python) = support::python::python() else { return };
+    let Some(python) = crate::support::python::python() else { return };
     let rig = Rig::new(1, 1);
     rig.write(".gitignore", "_version.py\n*.egg-info\nlocal.py\n.venv\n");
     rig.write("conftest.py", "");
@@ -392,7 +390,7 @@ fn worker_without(rig: &Rig, name: &str, hidden: &Path) -> Option<Running> {
         return None;
     }
     let worker = format!("worker --coordinator {} --name {name} --slots 2 --data-dir data-{name}", rig.nodes.all());
-    let script = format!("mount -t tmpfs none '{}' && exec '{}' {worker}", hidden.display(), support::MUSTER);
+    let script = format!("mount -t tmpfs none '{}' && exec '{}' {worker}", hidden.display(), crate::support::MUSTER);
     let mut command = Command::new("unshare");
     command.args(["-m", "sh", "-c", &script]).current_dir(rig.sandbox.path("")).env_clear();
     command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("HOME", rig.sandbox.path(""));

@@ -1,8 +1,6 @@
 //! Runs whose client disappears before it has added all tasks and sealed the run.
 
-mod harness;
-
-use harness::{RUN, World, task};
+use crate::harness::{RUN, World, task};
 use muster_core::limits::{CANCELLED_OPEN_MS_MAX, ENTRY_ELAPSED_US_MAX, UNSEALED_SILENT_MS_MAX};
 use muster_core::{Refusal, Reply, State};
 use muster_proto::v1::*;

@@ -1,11 +1,9 @@
 //! Circuits of workers: what opens and closes them, and which leases they refuse. After every entry the harness also
 //! recounts everything (`invariants::check`).
 
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{RUN, World, task};
+use crate::harness::{RUN, World, task};
 use muster_core::limits::{OPEN_FOR_MS, OPEN_FOR_MS_MAX, PREFER_ANOTHER_MS};
 use muster_core::state::Trust;
 use muster_core::{Effect, State, explain, schedule};

@@ -1,10 +1,8 @@
 //! Locks, and tasks that need a worker for themselves.
 
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{RUN, World, task};
+use crate::harness::{RUN, World, task};
 use muster_core::limits::DEMAND_MS;
 use muster_core::{Refusal, State, explain, invariants, schedule};
 use muster_proto::v1::command::Kind;

@@ -1,10 +1,8 @@
 //! Leases that are granted by the same entry that adds their tasks.
 
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{RUN, World, after, task};
+use crate::harness::{RUN, World, after, task};
 use muster_core::{Applied, Reply, schedule};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;

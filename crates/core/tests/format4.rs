@@ -1,8 +1,6 @@
 //! Rules that came with format 4, and that entries of format 3 do not have.
 
-mod harness;
-
-use harness::World;
+use crate::harness::World;
 use muster_core::limits::{CIRCUITS_MAX, RESERVED_NAMES_MAX};
 use muster_core::{Refusal, State};
 use muster_proto::encrypted;
@@ -89,7 +87,7 @@ fn open(run: &str, key: Option<u8>) -> Kind {
 #[test]
 fn first_encrypted_run_fixes_the_key() {
     let mut world = World::new();
-    world.apply(open(harness::RUN, Some(1))).expect("any key");
+    world.apply(open(crate::harness::RUN, Some(1))).expect("any key");
     restart(&mut world);
     for refused in [open("b", Some(2)), open("b", None), Kind::ForgetSecretsKey(ForgetSecretsKey {})] {
         assert!(matches!(world.apply(refused), Err(Refusal::Precondition(_))));

@@ -1,10 +1,8 @@
 //! Groups of tasks: which session gets which group, in which order, and which groups run alone.
 
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{RUN, World, task};
+use crate::harness::{RUN, World, task};
 use muster_core::{Refusal, Reply, explain, invariants, schedule, view};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;

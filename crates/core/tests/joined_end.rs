@@ -1,8 +1,6 @@
 //! The joined end of pytest, which came with format 6.
 
-mod harness;
-
-use harness::World;
+use crate::harness::World;
 use muster_core::{Refusal, Reply, State};
 use muster_proto::limits::JOINED_PRINTED_BYTES_MAX;
 use muster_proto::v1::command::Kind;

@@ -1,16 +1,13 @@
 //! Properties of limits that end tasks early or keep leases from workers: dependencies, deadlines, `max_fail`, drains.
 
-mod harness;
-mod steps;
-
 use std::collections::BTreeSet;
 
-use harness::{RUN, World, after, task};
+use crate::harness::{RUN, World, after, task};
+use crate::steps::{Machine, history};
 use muster_core::schedule;
 use muster_core::state::Session;
 use muster_proto::v1::*;
 use proptest::prelude::*;
-use steps::{Machine, history};
 
 /// Generates dependencies: each task comes after some of the tasks before it.
 fn graph() -> impl Strategy<Value = Vec<Vec<u32>>> {

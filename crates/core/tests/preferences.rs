@@ -1,9 +1,7 @@
 //! After an infrastructure failure or a crash, another worker is preferred. The task never waits for a worker that
 //! cannot come. After every entry the harness also recounts everything (`invariants::check`).
 
-mod harness;
-
-use harness::{World, task};
+use crate::harness::{World, task};
 use muster_core::limits::{PREFER_ANOTHER_MS, REQUIRE_ANOTHER_MS};
 use muster_core::{State, explain};
 use muster_proto::v1::command::Kind;

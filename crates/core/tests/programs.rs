@@ -1,8 +1,6 @@
 //! Test programs of cargo and Go: a worker gets all tests of one at once.
 
-mod harness;
-
-use harness::World;
+use crate::harness::World;
 use muster_core::limits::SESSION_PROGRAM_LEASES_MAX;
 use muster_core::{Refusal, schedule};
 use muster_proto::limits::WHOLE_GROUP_MIN;

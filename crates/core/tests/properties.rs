@@ -1,16 +1,14 @@
 //! Properties of the state machine over random histories.
 
-mod steps;
-
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::steps::{Machine, Step, history, results};
 use muster_core::fault::backoff;
 use muster_core::{LogPosition, Refusal, Reply, State, invariants};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;
 use proptest::prelude::*;
-use steps::{Machine, Step, history, results};
 
 fn restored(state: &State) -> State {
     let records: Vec<_> = state.snapshot_records().collect();

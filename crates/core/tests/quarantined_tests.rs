@@ -1,9 +1,7 @@
 //! Tests that are known to be unreliable. They are executed and counted, but do not fail the run and do not count
 //! against a worker. After every entry the harness also recounts everything (`invariants::check`).
 
-mod harness;
-
-use harness::{World, after, task};
+use crate::harness::{World, after, task};
 use muster_core::{State, explain};
 use muster_proto::v1::*;
 

@@ -1,10 +1,8 @@
 //! Tests which leases are asked back from which sessions when slots are idle.
 
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{World, task};
+use crate::harness::{World, task};
 use muster_core::leader::{Recall, Recalls};
 use muster_proto::v1::*;
 

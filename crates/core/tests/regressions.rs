@@ -1,9 +1,7 @@
 //! Histories in which the simulator found a broken rule, reduced to the essential steps. Each test names the seed that
 //! showed the problem.
 
-mod harness;
-
-use harness::{World, after, task};
+use crate::harness::{World, after, task};
 use muster_core::{Refusal, Reply};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;

@@ -1,9 +1,7 @@
 //! Tests which failures are repeated, how often, and for how many tasks of a run. After every entry the harness also
 //! recounts everything (`invariants::check`).
 
-mod harness;
-
-use harness::{RUN, World, task};
+use crate::harness::{RUN, World, task};
 use muster_core::limits::{RETRIED_TASKS_MIN, RETRY_RULES_MAX};
 use muster_core::{Effect, Refusal, State, explain, view};
 use muster_proto::v1::command::Kind;
@@ -161,7 +159,8 @@ fn equal_retry_rules_are_shared() {
     world.open(RunOptions::default()).expect("opened");
     world.add(0, (0..2 * RETRY_RULES_MAX).map(task).collect()).expect("added");
     world.add(0, (0..2 * RETRY_RULES_MAX).map(task).collect()).expect("the same again");
-    let other = world.add(0, (0..2 * RETRY_RULES_MAX).map(|number| harness::task(&format!("t{number}"))).collect());
+    let other =
+        world.add(0, (0..2 * RETRY_RULES_MAX).map(|number| crate::harness::task(&format!("t{number}"))).collect());
     assert!(matches!(other, Err(Refusal::AlreadyExists(_))), "the same tasks with other rules: {other:?}");
     let refused = world.add(1, vec![ruled("one more", rules(RETRY_RULES_MAX))]);
     assert!(matches!(refused, Err(Refusal::Invalid(_))), "{refused:?}");

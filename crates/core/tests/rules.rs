@@ -1,9 +1,7 @@
 //! Rules of the replicated state, each shown by small histories. After every entry the harness also recounts everything
 //! (`invariants::check`).
 
-mod harness;
-
-use harness::{RUN, World, after, task};
+use crate::harness::{RUN, World, after, task};
 use muster_core::leader::results_missing;
 use muster_core::limits::TASKS_BRIEF_MAX;
 use muster_core::{Effect, Refusal, Reply};

@@ -1,8 +1,6 @@
 //! Tests which tasks are leased to which workers, and in which order.
 
-mod harness;
-
-use harness::{RUN, World, after, task};
+use crate::harness::{RUN, World, after, task};
 use muster_core::{explain, view};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;

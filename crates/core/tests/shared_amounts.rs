@@ -1,8 +1,6 @@
 //! Tests how a suite's groups hold amounts.
 
-mod harness;
-
-use harness::{World, task};
+use crate::harness::{World, task};
 use muster_core::{State, invariants, schedule, view};
 use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::command::Kind;

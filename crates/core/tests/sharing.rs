@@ -1,11 +1,9 @@
 //! Tests how the workers are shared. Tenants share by weight, runs of a tenant share equally, and no run waits without
 //! limit.
 
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{World, task};
+use crate::harness::{World, task};
 use muster_core::limits::{AGEING_MS, SHARE_STEP_US, TENANT_WEIGHT_MAX};
 use muster_core::{Refusal, State, explain, invariants, view};
 use muster_proto::v1::command::Kind;

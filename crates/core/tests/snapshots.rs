@@ -1,8 +1,6 @@
 //! Snapshots: a restored state equals the original, and damaged snapshots are refused.
 
-mod harness;
-
-use harness::{World, after, task};
+use crate::harness::{World, after, task};
 use muster_core::invariants;
 use muster_proto::v1::*;
 

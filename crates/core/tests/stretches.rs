@@ -1,11 +1,9 @@
 //! Tests how the tests of a suite are leased: in the listed order, and groups in stretches.
 
-mod harness;
-
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use harness::{World, task};
+use crate::harness::{World, task};
 use muster_core::leader::Recalls;
 use muster_core::{invariants, schedule};
 use muster_proto::v1::command::Kind;

@@ -1,9 +1,7 @@
 //! Failures that another worker must confirm before they are final. After every entry the harness also recounts
 //! everything (`invariants::check`).
 
-mod harness;
-
-use harness::{RUN, World, after, task};
+use crate::harness::{RUN, World, after, task};
 use muster_core::{Effect, explain};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;

@@ -1,8 +1,6 @@
 //! Circuits of tests: a test that fails in run after run is executed once per run, without retries.
 
-mod harness;
-
-use harness::{World, task};
+use crate::harness::{World, task};
 use muster_core::limits::OPEN_FOR_MS;
 use muster_core::{State, explain};
 use muster_proto::v1::command::Kind;

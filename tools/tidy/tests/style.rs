@@ -115,3 +115,18 @@ fn functions_are_short() {
     }
     complain(&wrong);
 }
+
+/// Without `autotests`, cargo would silently leave out a file that `main.rs` does not name.
+#[test]
+fn test_programs_include_every_file() {
+    let (all, mut wrong) = (sources(), Vec::new());
+    for (main, text) in all.iter().filter(|(path, _)| path.ends_with("tests/main.rs")) {
+        for (path, _) in all.iter().filter(|(path, _)| path != main && path.parent() == main.parent()) {
+            let name = path.file_stem().expect("a file name").display();
+            if !text.lines().any(|line| line == format!("mod {name};")) {
+                wrong.push(format!("{}: add `mod {name};`", main.display()));
+            }
+        }
+    }
+    complain(&wrong);
+}

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::net::TcpListener;
 
-use crate::rig::Cluster;
+use super::rig::Cluster;
 use crate::support::{Sandbox, until};
 
 #[test]

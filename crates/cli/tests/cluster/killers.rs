@@ -5,8 +5,8 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::FOUR;
-use crate::rig::Cluster;
+use super::FOUR;
+use super::rig::Cluster;
 use crate::support::junit::Junit;
 use crate::support::{Sandbox, python, until};
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 
-use crate::rig::{Cluster, text as said};
+use super::rig::{Cluster, text as said};
 use crate::support::terminal::open;
 use crate::support::{Done, Sandbox, until};
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::rig::{Cluster, text};
+use super::rig::{Cluster, text};
 
 #[test]
 fn tasks_are_listed_without_a_leader() {

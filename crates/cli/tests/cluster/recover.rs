@@ -6,7 +6,7 @@ use std::process::Command;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::rig::{Cluster, text};
+use super::rig::{Cluster, text};
 use crate::support::{MUSTER, Sandbox, until};
 
 /// Writes the file for a cluster whose coordinators are started with `muster cluster start`.

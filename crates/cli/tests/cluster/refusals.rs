@@ -1,6 +1,6 @@
 //! Tests of refused cluster setups and of the messages that users get.
 
-use crate::rig::Cluster;
+use super::rig::Cluster;
 use crate::support::Sandbox;
 
 #[test]

@@ -3,7 +3,7 @@
 use std::os::fd::AsFd;
 use std::process::{Child, Stdio};
 
-use crate::rig::Cluster;
+use super::rig::Cluster;
 use crate::support::until;
 
 /// Command whose output is larger than all buffers on its way.

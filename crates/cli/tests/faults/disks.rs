@@ -5,9 +5,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::lab::{Lab, PATIENT, SHORT_LEASES};
+use super::lab::{Lab, PATIENT, SHORT_LEASES};
+use super::{HELD, TASKS};
 use crate::support::{Running, Sandbox, until};
-use crate::{HELD, TASKS};
 
 /// Size of a coordinator's small file system in bytes.
 const DISK_BYTES: u64 = 24 << 20;

@@ -11,8 +11,8 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::disks::Disk;
-use crate::net::{Net, PORT, Rule};
+use super::disks::Disk;
+use super::net::{Net, PORT, Rule};
 use crate::support::{Done, MUSTER, Running, Sandbox, published, until};
 
 /// Machine on which users run their commands.

@@ -1,7 +1,7 @@
 //! Tests the loss of as many coordinators as the cluster tolerates, and of one more.
 
-use crate::lab::Lab;
-use crate::{HELD, TASKS};
+use super::lab::Lab;
+use super::{HELD, TASKS};
 
 /// Kills `dying` coordinators in the middle of a run, each time the current leader. The run must still end.
 fn a_minority_dies(nodes: usize, dying: usize) {

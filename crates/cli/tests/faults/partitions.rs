@@ -1,9 +1,9 @@
 //! Tests coordinators that cannot reach each other.
 
-use crate::lab::Lab;
-use crate::net::Rule;
+use super::lab::Lab;
+use super::net::Rule;
+use super::{HELD, TASKS};
 use crate::support::{Running, until};
-use crate::{HELD, TASKS};
 
 const TWO: &[&str] = &["w1", "w2"];
 

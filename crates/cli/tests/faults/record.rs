@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::lab::{Lab, RUN, text};
+use super::lab::{Lab, RUN, text};
 use crate::support::Running;
 
 /// Attempts and starts of each task, by task name.

@@ -2,9 +2,9 @@
 
 use rustix::process::Signal;
 
-use crate::lab::{DESK, Lab, SHORT_LEASES};
+use super::lab::{DESK, Lab, SHORT_LEASES};
+use super::{HELD, TASKS};
 use crate::support::{published, until};
-use crate::{HELD, TASKS};
 
 const FOUR: &[&str] = &["w1", "w2", "w3", "w4"];
 

@@ -1,9 +1,9 @@
 //! Tests connections from clients outside the cluster, and a network that loses packets.
 
-use crate::lab::Lab;
-use crate::net::Rule;
+use super::lab::Lab;
+use super::net::Rule;
+use super::{HELD, TASKS};
 use crate::support::Running;
-use crate::{HELD, TASKS};
 
 /// Opens connections to every given address, sends something on each, and holds them until it is killed.
 const CROWD: &str = "import resource, socket, sys\n\

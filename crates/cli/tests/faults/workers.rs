@@ -1,9 +1,9 @@
 //! Tests workers that no coordinator can reach, that can reach only some coordinators, and that are killed.
 
-use crate::lab::{Lab, PATIENT, SHORT_LEASES, name};
-use crate::net::Rule;
+use super::lab::{Lab, PATIENT, SHORT_LEASES, name};
+use super::net::Rule;
+use super::{HELD, TASKS};
 use crate::support::{Running, published, until};
-use crate::{HELD, TASKS};
 
 const FOUR: &[&str] = &["w1", "w2", "w3", "w4"];
 

@@ -1,7 +1,7 @@
 //! The audit trail and the log of a coordinator with tokens.
 
+use super::{Cluster, by_token, page, sandbox, tls, token};
 use crate::support::{Sandbox, until};
-use crate::{Cluster, by_token, page, sandbox, tls, token};
 
 /// Waits for a line with these texts in the trail of any node.
 fn until_audited(sandbox: &Sandbox, texts: &[&str]) {
@@ -32,7 +32,7 @@ fn audit_has_workers_uploads_and_refusals() {
     sandbox.write("project/muster.toml", "");
     sandbox.write("project/jobs.txt", "true\n");
     let line = format!("run --cmds jobs.txt --workspace snapshot --run-id night --cluster {}", cluster.all());
-    crate::in_project(&sandbox, &format!("{line} --tls-ca ../certs/ca.pem --token-file ../ci.token")).exits(0);
+    super::in_project(&sandbox, &format!("{line} --tls-ca ../certs/ca.pem --token-file ../ci.token")).exits(0);
     until_audited(&sandbox, &["Blobs/Put", "ci", "project files"]);
     cluster.ask(&sandbox, 0, "tasks night", &by_token("ada")).exits(2);
     until_audited(&sandbox, &["Runs/", "ada", "night", "belongs to another tenant"]);

@@ -37,7 +37,7 @@ fn start(sandbox: &Sandbox, count: usize) -> (Nodes, Rc<Cell<&'static str>>) {
     let key = Rc::new(Cell::new("certs/secrets-key"));
     let file = Rc::clone(&key);
     let dress = move |mut command: Command| {
-        command.env("MUSTER_SECRETS_KEY", file.get()).args(crate::PATIENT.split(' '));
+        command.env("MUSTER_SECRETS_KEY", file.get()).args(super::PATIENT.split(' '));
         command
     };
     (Nodes::start_with(sandbox, count, dress), key)

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use rustix::process::Signal;
 
+use super::{Cluster, by_token, sandbox, tls, token};
 use crate::support::{Running, Sandbox, until};
-use crate::{Cluster, by_token, sandbox, tls, token};
 
 fn until_joined(sandbox: &Sandbox, cluster: &Cluster, worker: &Running) {
     until(|| cluster.ask(sandbox, 0, "workers", &by_token("boss")).stdout.contains("w1"), || worker.stderr());

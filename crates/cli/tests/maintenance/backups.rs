@@ -116,7 +116,7 @@ fn unfinished_restore_never_starts() {
 #[test]
 fn lost_archive_is_reported_online_and_offline() {
     let sandbox = Sandbox::new();
-    let nodes = crate::schedule::with_store(&sandbox, 1);
+    let nodes = super::schedule::with_store(&sandbox, 1);
     with_archive(&sandbox, &nodes);
     let schedule = nodes.line("backup schedule --every 1h --keep 1");
     sandbox.run(&schedule).exits(0);

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::recovery::{configure, until_diagnosed};
+use super::recovery::{configure, until_diagnosed};
 use crate::support::nodes::Nodes;
 use crate::support::{Sandbox, until};
 
@@ -135,14 +135,14 @@ fn data_of_another_node_is_named() {
     for (from, to) in [("data-n0", "unmounted"), ("data-n1", "data-n0")] {
         fs::rename(sandbox.path(from), sandbox.path(to)).expect("writable");
     }
-    configure(&sandbox, &crate::backups::free_address());
+    configure(&sandbox, &super::backups::free_address());
     refuses_to_start(&sandbox, "node_id", "n0 has a wrong or unreadable node id");
 }
 
 #[test]
 fn unreadable_log_is_reported() {
     let sandbox = Sandbox::new();
-    configure(&sandbox, &crate::backups::free_address());
+    configure(&sandbox, &super::backups::free_address());
     sandbox.run("recover --config recover.json").exits(3).says("the log of n0 could not be read");
 }
 

@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::backups::free_address;
-use crate::damage::files;
+use super::backups::free_address;
+use super::damage::files;
 use crate::support::nodes::Nodes;
 use crate::support::{MUSTER, Sandbox, until};
 

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use muster_backup::limits::S3_PART_BYTES;
 
-use crate::backups::{free_address, start_project};
+use super::backups::{free_address, start_project};
 use crate::support::nodes::Nodes;
 use crate::support::{Running, Sandbox, until};
 

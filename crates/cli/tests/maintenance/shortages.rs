@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use crate::recovery::{configure, through_shell, until_diagnosed};
+use super::recovery::{configure, through_shell, until_diagnosed};
 use crate::support::Sandbox;
 use crate::support::nodes::Nodes;
 
@@ -73,7 +73,7 @@ async fn slow_follower_is_named() {
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 2);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let (own, relayed) = (crate::backups::free_address(), listener.local_addr().expect("bound"));
+    let (own, relayed) = (super::backups::free_address(), listener.local_addr().expect("bound"));
     let (slow, is_slow) = watch::channel(false);
     tokio::spawn(relay(listener, own.clone(), is_slow));
     let options = format!("--listen {own} --advertise {relayed} --enable-redundancy --peers {}", nodes.all());

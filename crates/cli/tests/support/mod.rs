@@ -1,8 +1,6 @@
 //! Shared support for tests of the real binary. Each test has its own directory and processes that cannot outlive it.
 //! Tests wait for facts instead of for time.
 
-#![allow(dead_code, reason = "each test binary uses its own part")]
-
 pub(crate) mod fixture;
 pub(crate) mod junit;
 pub(crate) mod logs;

@@ -9,6 +9,7 @@ use serde::Deserialize;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Model {
     /// Subject of the fixture, for human readers.
+    #[expect(dead_code, reason = "a fixture must have it, but only people read it")]
     pub(crate) about: String,
     /// Another fixture whose files this one also uses. Its own files are added to them or replace them.
     pub(crate) like: Option<String>,

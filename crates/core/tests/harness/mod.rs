@@ -1,7 +1,5 @@
 //! State with its log, for tests that read like a history.
 
-#![allow(dead_code, unreachable_pub, reason = "each test file is a crate and uses a part of it")]
-
 use std::collections::BTreeMap;
 
 use muster_core::state::Lease;
@@ -11,28 +9,28 @@ use muster_proto::v1::*;
 use muster_proto::version::LOG_ENTRY_FORMAT;
 
 /// Id of the run that most tests use.
-pub const RUN: &str = "r1";
+pub(crate) const RUN: &str = "r1";
 
-pub struct World {
-    pub state: State,
-    pub index: u64,
-    pub term: u64,
-    pub elapsed_us: u64,
+pub(crate) struct World {
+    pub(crate) state: State,
+    pub(crate) index: u64,
+    pub(crate) term: u64,
+    pub(crate) elapsed_us: u64,
     /// Format of the entries from now on.
-    pub format: u32,
+    pub(crate) format: u32,
 }
 
 impl World {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { state: State::new(), index: 0, term: 1, elapsed_us: 0, format: LOG_ENTRY_FORMAT }
     }
 
     /// Applies one command in its own entry and checks every rule.
-    pub fn apply(&mut self, kind: Kind) -> Result<Reply, Refusal> {
+    pub(crate) fn apply(&mut self, kind: Kind) -> Result<Reply, Refusal> {
         self.apply_all(vec![kind]).replies.remove(0)
     }
 
-    pub fn apply_all(&mut self, kinds: Vec<Kind>) -> Applied {
+    pub(crate) fn apply_all(&mut self, kinds: Vec<Kind>) -> Applied {
         self.index += 1;
         let at = LogPosition { term: self.term, index: self.index };
         let commands = kinds.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
@@ -43,7 +41,7 @@ impl World {
         applied
     }
 
-    pub fn open(&mut self, options: RunOptions) -> Result<Reply, Refusal> {
+    pub(crate) fn open(&mut self, options: RunOptions) -> Result<Reply, Refusal> {
         self.apply(Kind::OpenRun(Box::new(OpenRun {
             run_id: RUN.into(),
             client: "c".into(),
@@ -52,16 +50,16 @@ impl World {
         })))
     }
 
-    pub fn add(&mut self, seq: u32, tasks: Vec<TaskSpec>) -> Result<Reply, Refusal> {
+    pub(crate) fn add(&mut self, seq: u32, tasks: Vec<TaskSpec>) -> Result<Reply, Refusal> {
         self.apply(Kind::AddTasks(AddTasks { run_id: RUN.into(), seq, tasks }))
     }
 
-    pub fn seal(&mut self, tasks: u32) -> Result<Reply, Refusal> {
+    pub(crate) fn seal(&mut self, tasks: u32) -> Result<Reply, Refusal> {
         self.apply(Kind::SealRun(SealRun { run_id: RUN.into(), tasks, partial: false }))
     }
 
     /// Creates a world with a sealed run of these tasks.
-    pub fn with_run(options: RunOptions, tasks: Vec<TaskSpec>) -> Self {
+    pub(crate) fn with_run(options: RunOptions, tasks: Vec<TaskSpec>) -> Self {
         let mut world = Self::new();
         let count = u32::try_from(tasks.len()).expect("few");
         world.open(options).expect("opened");
@@ -72,18 +70,18 @@ impl World {
 
     /// Creates a world with a sealed run of tasks with these names. It has the usual budget for infrastructure
     /// failures.
-    pub fn with_tasks(names: &[&str]) -> Self {
+    pub(crate) fn with_tasks(names: &[&str]) -> Self {
         Self::with_run(
             RunOptions { infra_retries: 3, ..Default::default() },
             names.iter().map(|name| task(name)).collect(),
         )
     }
 
-    pub fn register(&mut self, name: &str, slots: u32) -> u64 {
+    pub(crate) fn register(&mut self, name: &str, slots: u32) -> u64 {
         self.register_as(RegisterWorker { name: name.into(), nonce: 7, slots, leases_max: slots, ..Default::default() })
     }
 
-    pub fn register_as(&mut self, worker: RegisterWorker) -> u64 {
+    pub(crate) fn register_as(&mut self, worker: RegisterWorker) -> u64 {
         match self.apply(Kind::RegisterWorker(Box::new(worker))) {
             Ok(Reply::WorkerRegistered { session, .. }) => session,
             other => panic!("not registered: {other:?}"),
@@ -91,7 +89,7 @@ impl World {
     }
 
     /// Plans for the free leases of every session and applies the plan. Returns the number of grants that took effect.
-    pub fn schedule(&mut self) -> u32 {
+    pub(crate) fn schedule(&mut self) -> u32 {
         let credits: BTreeMap<u64, u32> = self.state.sessions().map(|session| (session.id(), 1000)).collect();
         let grants = schedule::plan(&self.state, &credits);
         let asked = u32::try_from(grants.len()).expect("few");
@@ -101,7 +99,7 @@ impl World {
         }
     }
 
-    pub fn grant(&mut self, index: u32, session: u64) -> u32 {
+    pub(crate) fn grant(&mut self, index: u32, session: u64) -> u32 {
         let grants = vec![Grant { task: Some(TaskRef::at(1, index)), session }];
         match self.apply(Kind::GrantLeases(GrantLeases { grants })) {
             Ok(Reply::LeasesGranted { granted, .. }) => granted,
@@ -109,57 +107,57 @@ impl World {
         }
     }
 
-    pub fn lease(&self, index: u32) -> Lease {
+    pub(crate) fn lease(&self, index: u32) -> Lease {
         self.state.task(TaskRef::at(1, index)).expect("a task").lease().expect("a lease")
     }
 
     /// Reports this outcome from the worker that holds the task's lease.
-    pub fn finish(&mut self, index: u32, outcome: Outcome) -> Result<Reply, Refusal> {
+    pub(crate) fn finish(&mut self, index: u32, outcome: Outcome) -> Result<Reply, Refusal> {
         let lease = self.lease(index);
         self.report(lease.session, index, lease.token, outcome)
     }
 
-    pub fn report(&mut self, session: u64, index: u32, token: u64, outcome: Outcome) -> Result<Reply, Refusal> {
+    pub(crate) fn report(&mut self, session: u64, index: u32, token: u64, outcome: Outcome) -> Result<Reply, Refusal> {
         let mut report =
             AttemptReport { task: Some(TaskRef::at(1, index)), token, wall_us: 1000, ..Default::default() };
         report.set_outcome(outcome);
         self.apply(Kind::FinishAttempts(FinishAttempts { session, reports: vec![report] }))
     }
 
-    pub fn cancel(&mut self, mode: CancelMode) -> Result<Reply, Refusal> {
+    pub(crate) fn cancel(&mut self, mode: CancelMode) -> Result<Reply, Refusal> {
         let mut command = CancelRun { run_id: RUN.into(), ..Default::default() };
         command.set_reason(CancelReason::Requested);
         command.set_mode(mode);
         self.apply(Kind::CancelRun(command))
     }
 
-    pub fn lose(&mut self, session: u64, preempted: bool) -> Result<Reply, Refusal> {
+    pub(crate) fn lose(&mut self, session: u64, preempted: bool) -> Result<Reply, Refusal> {
         self.apply(Kind::WorkerLost(WorkerLost { session, reason: "test".into(), preempted, left: false }))
     }
 
-    pub fn pass_time_ms(&mut self, ms: u64) {
+    pub(crate) fn pass_time_ms(&mut self, ms: u64) {
         self.elapsed_us = ms * 1000;
         self.apply(Kind::AdvanceTime(AdvanceTime {})).expect("time passes");
     }
 
-    pub fn result(&self, index: u32) -> Option<TaskResult> {
+    pub(crate) fn result(&self, index: u32) -> Option<TaskResult> {
         self.state.task(TaskRef::at(1, index)).expect("a task").result()
     }
 
-    pub fn ledger(&self) -> Ledger {
+    pub(crate) fn ledger(&self) -> Ledger {
         self.state.run_by_id(RUN).expect("a run").ledger()
     }
 
-    pub fn summary(&self) -> RunSummary {
+    pub(crate) fn summary(&self) -> RunSummary {
         muster_core::view::run_summary(self.state.run_by_id(RUN).expect("a run"))
     }
 }
 
-pub fn task(name: &str) -> TaskSpec {
+pub(crate) fn task(name: &str) -> TaskSpec {
     let argv = vec!["true".into()];
     TaskSpec { name: name.into(), command: Some(CommandSpec { argv, ..Default::default() }), ..Default::default() }
 }
 
-pub fn after(name: &str, before: &[u32]) -> TaskSpec {
+pub(crate) fn after(name: &str, before: &[u32]) -> TaskSpec {
     TaskSpec { after: before.to_vec(), ..task(name) }
 }

@@ -1,8 +1,6 @@
 //! Random histories for property tests. Abstract steps become commands that depend on the state, so most of them are
 //! valid and some are deliberately wrong.
 
-#![allow(dead_code, unreachable_pub, reason = "each test file is a crate and uses a part of it")]
-
 use std::collections::BTreeMap;
 
 use muster_core::state::Phase;
@@ -26,7 +24,7 @@ const OUTCOMES: [Outcome; 10] = [
 
 /// One task before it has an index in the run.
 #[derive(Clone, Debug)]
-pub struct Draft {
+pub(crate) struct Draft {
     after: Vec<prop::sample::Index>,
     memory: u64,
     priority: i32,
@@ -37,7 +35,7 @@ pub struct Draft {
 
 /// A step of a history. Its numbers select from what exists in the state.
 #[derive(Clone, Debug)]
-pub enum Step {
+pub(crate) enum Step {
     Open { run: u8, body: u8, options: Box<RunOptions> },
     Add { run: u8, tasks: Vec<Draft>, repeat: bool },
     Seal { run: u8, off_by: u32 },
@@ -91,7 +89,7 @@ fn draft() -> impl Strategy<Value = Draft> {
 }
 
 /// Generates any step. Steps that advance tasks are more frequent.
-pub fn step() -> impl Strategy<Value = Step> {
+pub(crate) fn step() -> impl Strategy<Value = Step> {
     let run = 0..3u8;
     let pick = any::<prop::sample::Index>;
     prop_oneof![
@@ -118,14 +116,14 @@ pub fn step() -> impl Strategy<Value = Step> {
 
 /// Contents of one entry.
 #[derive(Clone, Debug)]
-pub struct Batch {
-    pub steps: Vec<Step>,
-    pub elapsed_ms: u64,
-    pub new_term: bool,
+pub(crate) struct Batch {
+    pub(crate) steps: Vec<Step>,
+    pub(crate) elapsed_ms: u64,
+    pub(crate) new_term: bool,
 }
 
 /// Generates a history of entries. It begins with runs and workers, so that later steps have an effect.
-pub fn history() -> impl Strategy<Value = Vec<Batch>> {
+pub(crate) fn history() -> impl Strategy<Value = Vec<Batch>> {
     let opened = prop::collection::vec(options(), 3).prop_map(|options| {
         let opens = (0..).zip(options).map(|(run, options)| Step::Open { run, body: 0, options: options.into() });
         let registers = (0..3).map(|worker| Step::Register { worker, process: 1 });
@@ -137,20 +135,20 @@ pub fn history() -> impl Strategy<Value = Vec<Batch>> {
 }
 
 /// State with the log that led to it.
-pub struct Machine {
-    pub state: State,
-    pub at: LogPosition,
-    pub log: Vec<(LogPosition, LogEntry)>,
+pub(crate) struct Machine {
+    pub(crate) state: State,
+    pub(crate) at: LogPosition,
+    pub(crate) log: Vec<(LogPosition, LogEntry)>,
     chunks: BTreeMap<String, Vec<AddTasks>>,
 }
 
 impl Machine {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let at = LogPosition { term: 1, index: 0 };
         Self { state: State::new(), at, log: Vec::new(), chunks: BTreeMap::new() }
     }
 
-    pub fn apply(&mut self, batch: &Batch) -> Applied {
+    pub(crate) fn apply(&mut self, batch: &Batch) -> Applied {
         self.at.term += u64::from(batch.new_term);
         self.at.index += 1;
         let kinds: Vec<_> = batch.steps.iter().map(|step| self.command(step)).collect();
@@ -163,7 +161,7 @@ impl Machine {
     }
 
     /// Applies an entry of these commands, half a second after the previous one.
-    pub fn apply_kinds(&mut self, kinds: Vec<Kind>) -> Applied {
+    pub(crate) fn apply_kinds(&mut self, kinds: Vec<Kind>) -> Applied {
         self.at.index += 1;
         let commands = kinds.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
         let entry = LogEntry { format: 1, elapsed_us: 500_000, wall_ms: self.at.index, commands };
@@ -212,7 +210,7 @@ impl Machine {
     }
 
     /// Returns a plan in which every session wants this many leases.
-    pub fn plan(&self, credits: u32) -> Vec<Grant> {
+    pub(crate) fn plan(&self, credits: u32) -> Vec<Grant> {
         let credits = self.state.sessions().map(|session| (session.id(), credits)).collect();
         schedule::plan(&self.state, &credits)
     }
@@ -310,7 +308,7 @@ fn hello(worker: u8, process: u8) -> RegisterWorker {
 }
 
 /// Returns the results so far, by run and task index.
-pub fn results(state: &State) -> BTreeMap<(u64, u32), TaskResult> {
+pub(crate) fn results(state: &State) -> BTreeMap<(u64, u32), TaskResult> {
     let of = |run: &muster_core::state::Run| {
         let key = run.key();
         let ended = (0u32..).zip(run.tasks()).filter_map(|(index, task)| match task.phase() {

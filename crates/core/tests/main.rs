@@ -1,0 +1,29 @@
+//! Tests of the replicated state and its scheduler. They are one program, because linking one for each file takes minutes.
+
+mod abandoned;
+mod circuits;
+mod demands;
+mod foreseen;
+mod format4;
+mod groups;
+mod harness;
+mod joined_end;
+mod leader;
+mod limits_of_runs;
+mod old_logs;
+mod preferences;
+mod programs;
+mod properties;
+mod quarantined_tests;
+mod recalls;
+mod regressions;
+mod retries;
+mod rules;
+mod scheduling;
+mod shared_amounts;
+mod sharing;
+mod snapshots;
+mod steps;
+mod stretches;
+mod suspects;
+mod test_circuits;
