@@ -5,6 +5,7 @@
 
 pub(crate) mod format;
 pub mod read;
+mod records;
 pub(crate) mod write;
 
 pub(crate) use read::ArchiveSource;

@@ -164,6 +164,8 @@ pub const ARCHIVE_BLOCK_TASKS_MAX: usize = 1_024;
 pub const ARCHIVE_BLOCK_BYTES_MAX: usize = 1 << 20;
 /// Largest block that a reader decompresses.
 pub const ARCHIVE_BLOCK_DECODED_BYTES_MAX: usize = 32 << 20;
+/// Maximum size of the decompressed blocks that stay in memory after single tasks were read from them.
+pub const ARCHIVE_BLOCKS_KEPT_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of results in one block of the finish order.
 pub const ARCHIVE_ORDER_ENTRIES_MAX: usize = 65_536;
 /// Maximum number of tasks read from the state at once while an archive is written.

@@ -6,15 +6,15 @@ pub(crate) mod relay;
 mod remote;
 pub(crate) mod request;
 
-use std::io::{ErrorKind, SeekFrom};
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use muster_proto::Bytes;
 use muster_proto::limits::OUTPUT_CHUNK_BYTES_MAX;
 use muster_proto::v1::{OutputChunk, OutputRequest};
-use tokio::fs::File;
-use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use tonic::Status;
 
 use crate::auth::tenant::Sight;
@@ -96,67 +96,63 @@ impl Reader {
     }
 
     async fn read(&mut self) -> Result<(), Cut> {
-        let Some(mut file) = self.open().await? else {
-            self.send(Vec::new(), true).await?;
-            return Ok(());
-        };
-        file.seek(SeekFrom::Start(self.offset)).await.map_err(|error| self.io_error(&error))?;
+        let mut file = None;
         loop {
-            self.copy(&mut file).await?;
-            if !self.file.live {
-                break;
-            }
-            if !self.request.follow {
-                self.send(Vec::new(), true).await?;
-                return Ok(());
-            }
-            self.pause().await?;
-            self.look_again().await?;
-        }
-        self.complete(&file).await
-    }
-
-    /// Opens the output file once it exists. Returns `None` if the attempt ended without having been started.
-    async fn open(&mut self) -> Result<Option<File>, Cut> {
-        loop {
-            match File::open(&self.file.path).await {
-                Ok(file) => return Ok(Some(file)),
-                Err(error) if error.kind() != ErrorKind::NotFound => return Err(self.io_error(&error).into()),
-                Err(_) if self.file.never_started || self.file.is_empty() => return Ok(None),
-                Err(_) if self.file.live && self.request.follow => {}
-                Err(_) if self.file.live => {
-                    let what = &self.file.what;
-                    return Err(Status::not_found(format!("{what} has not started yet: there is no output")).into());
+            let Some(part) = self.local_part(file.take()).await? else {
+                if self.waits_for_file()? {
+                    self.pause().await?;
+                    self.look_again().await?;
+                    continue;
                 }
-                Err(_) => return Err(self.file.lost().into()),
+                return Ok(self.send(Vec::new(), true).await?);
+            };
+            let LocalPart { file: open, data, file_bytes } = part;
+            let is_last = data.is_empty() || self.offset + data.len() as u64 >= file_bytes;
+            file = Some(open);
+            if !data.is_empty() {
+                self.send(data, false).await?;
             }
-            self.pause().await?;
-            self.look_again().await?;
+            if is_last && self.file.live && self.request.follow {
+                self.pause().await?;
+                self.look_again().await?;
+            } else if is_last {
+                return self.complete(file_bytes).await;
+            }
         }
     }
 
-    /// Sends the bytes that the file contains now.
-    async fn copy(&mut self, file: &mut File) -> Result<(), Cut> {
-        loop {
-            let mut bytes = vec![0; OUTPUT_CHUNK_BYTES_MAX];
-            let count = file.read(&mut bytes).await.map_err(|error| self.io_error(&error))?;
-            if count == 0 {
-                return Ok(());
-            }
-            bytes.truncate(count);
-            self.send(bytes, false).await?;
+    /// Returns the next part of the file, or `None` if it does not exist.
+    async fn local_part(&self, file: Option<File>) -> Result<Option<LocalPart>, Status> {
+        let (path, offset) = (self.file.path.clone(), self.offset);
+        // One call does everything, because handing work to another thread costs more than reading a short output.
+        let read = move || LocalPart::read(file.map_or_else(|| File::open(path), Ok)?, offset);
+        match tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.into())) {
+            Ok(part) => Ok(Some(part)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(Status::data_loss(format!("cannot read {}: {error}", self.file.path.display()))),
         }
     }
 
-    /// Completes the stream after the attempt has ended and its file was read to the end. Returns an error if output is
-    /// missing.
-    async fn complete(&mut self, file: &File) -> Result<(), Cut> {
-        let found = file.metadata().await.map_err(|error| self.io_error(&error))?.len();
+    /// Returns true if the missing file may still come, and false if the attempt has no output.
+    fn waits_for_file(&self) -> Result<bool, Cut> {
+        let file = &self.file;
+        if file.never_started || file.is_empty() {
+            Ok(false)
+        } else if file.live && self.request.follow {
+            Ok(true)
+        } else if file.live {
+            Err(Status::not_found(format!("{} has not started yet: there is no output", file.what)).into())
+        } else {
+            Err(file.lost().into())
+        }
+    }
+
+    /// Completes the stream after the file was read to its end. Returns an error if output is missing.
+    async fn complete(&mut self, found: u64) -> Result<(), Cut> {
         if self.file.incomplete || self.file.bytes.is_some_and(|bytes| bytes > found) {
             return Err(self.file.cut(found).into());
         }
-        self.send(Vec::new(), true).await?;
-        Ok(())
+        Ok(self.send(Vec::new(), true).await?)
     }
 
     async fn send(&mut self, bytes: Vec<u8>, end: bool) -> Result<(), NotTaken> {
@@ -185,8 +181,23 @@ impl Reader {
         self.file = self.shared.resolve(answer?).await?;
         Ok(())
     }
+}
 
-    fn io_error(&self, error: &std::io::Error) -> Status {
-        Status::data_loss(format!("cannot read {}: {error}", self.file.path.display()))
+/// A part of an output on this machine.
+struct LocalPart {
+    file: File,
+    data: Vec<u8>,
+    /// Size of the file before the part was read.
+    file_bytes: u64,
+}
+
+impl LocalPart {
+    fn read(file: File, offset: u64) -> io::Result<Self> {
+        let file_bytes = file.metadata()?.len();
+        let left = usize::try_from(file_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
+        let mut data = vec![0; left.min(OUTPUT_CHUNK_BYTES_MAX)];
+        let count = if data.is_empty() { 0 } else { file.read_at(&mut data, offset)? };
+        data.truncate(count);
+        Ok(Self { file, data, file_bytes })
     }
 }

@@ -17,6 +17,7 @@ use tonic::Status;
 use super::format::{
     BlockRecord, HEADER_BYTES, IndexRecord, MAGIC, OrderRecord, TRAILER_BYTES, TaskRecord, block_with,
 };
+use super::records::{RecentRecords, Records};
 use crate::limits::{ARCHIVE_BLOCK_DECODED_BYTES_MAX, ARCHIVE_BYTES_MAX};
 
 /// A run whose tasks are in an archive.
@@ -75,6 +76,12 @@ pub trait ArchiveReader: Send + Sync {
     /// See [`ArchiveError`].
     fn tasks_around(&self, run: &ArchivedRun, index: u32) -> Result<Vec<ArchivedTask>, ArchiveError>;
 
+    /// Returns one task, or `None` if the run has no task `index`.
+    ///
+    /// # Errors
+    /// See [`ArchiveError`].
+    fn task(&self, run: &ArchivedRun, index: u32) -> Result<Option<ArchivedTask>, ArchiveError>;
+
     /// Returns indices in the order in which results were recorded, from a cursor on. The list may be incomplete, but
     /// is empty only after the last result.
     ///
@@ -90,6 +97,10 @@ pub struct NoArchive;
 impl ArchiveReader for NoArchive {
     fn tasks_around(&self, run: &ArchivedRun, _index: u32) -> Result<Vec<ArchivedTask>, ArchiveError> {
         Err(ArchiveError::Unreadable(format!("run {} is archived, but this node has no archives", run.key)))
+    }
+
+    fn task(&self, run: &ArchivedRun, index: u32) -> Result<Option<ArchivedTask>, ArchiveError> {
+        self.tasks_around(run, index).map(|_| None)
     }
 
     fn finished_from(&self, run: &ArchivedRun, _cursor: u64) -> Result<Vec<u32>, ArchiveError> {
@@ -175,9 +186,16 @@ impl ArchiveReader for DirArchive {
     fn tasks_around(&self, run: &ArchivedRun, index: u32) -> Result<Vec<ArchivedTask>, ArchiveError> {
         let archive = self.with_tasks(run)?;
         match block_with(&archive.index.tasks, u64::from(index)) {
-            Some(block) => archive.tasks(block),
+            Some(block) => archive.records(block)?.all().iter().map(|record| archive.task(record)).collect(),
             None => Ok(Vec::new()),
         }
+    }
+
+    fn task(&self, run: &ArchivedRun, index: u32) -> Result<Option<ArchivedTask>, ArchiveError> {
+        let archive = self.with_tasks(run)?;
+        let Some(block) = block_with(&archive.index.tasks, u64::from(index)) else { return Ok(None) };
+        let records = archive.recent.lock().get_or_read(block.first, || archive.records(block))?;
+        records.get(index).map(|record| archive.task(record)).transpose()
     }
 
     fn finished_from(&self, run: &ArchivedRun, cursor: u64) -> Result<Vec<u32>, ArchiveError> {
@@ -195,6 +213,7 @@ struct Archive {
     path: PathBuf,
     bytes: Bytes,
     index: IndexRecord,
+    recent: Mutex<RecentRecords>,
 }
 
 impl Archive {
@@ -224,7 +243,7 @@ impl Archive {
         if index.run != run.key {
             return Err(damaged(&format!("it holds run {}, not run {}", index.run, run.key)));
         }
-        Ok(Self { path, bytes, index })
+        Ok(Self { path, bytes, index, recent: Mutex::default() })
     }
 
     fn damaged(&self, what: impl Into<String>) -> ArchiveError {
@@ -244,21 +263,21 @@ impl Archive {
         Ok(decoded.into())
     }
 
-    fn tasks(&self, block: &BlockRecord) -> Result<Vec<ArchivedTask>, ArchiveError> {
-        let mut bytes = self.decoded(block)?;
-        let mut tasks = Vec::new();
-        while !bytes.is_empty() {
-            let record = TaskRecord::decode_length_delimited(&mut bytes);
-            let record = record.map_err(|error| self.damaged(error.to_string()))?;
-            let (Some(row), Some(spec)) = (record.row, record.spec) else {
-                return Err(self.damaged("a task is incomplete"));
-            };
-            tasks.push(ArchivedTask { row, spec });
+    fn records(&self, block: &BlockRecord) -> Result<Records, ArchiveError> {
+        let records = Records::split(block.first, self.decoded(block)?);
+        let records = records.ok_or_else(|| self.damaged("a task is cut off"))?;
+        let count = records.all().len();
+        if count != block.count as usize {
+            return Err(self.damaged(format!("a block holds {count} tasks, not {}", block.count)));
         }
-        if tasks.len() != block.count as usize {
-            return Err(self.damaged(format!("a block holds {} tasks, not {}", tasks.len(), block.count)));
+        Ok(records)
+    }
+
+    fn task(&self, record: &Bytes) -> Result<ArchivedTask, ArchiveError> {
+        match TaskRecord::decode(record.clone()).map_err(|error| self.damaged(error.to_string()))? {
+            TaskRecord { row: Some(row), spec: Some(spec) } => Ok(ArchivedTask { row, spec }),
+            _ => Err(self.damaged("a task is incomplete")),
         }
-        Ok(tasks)
     }
 }
 

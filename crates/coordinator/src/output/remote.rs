@@ -22,8 +22,11 @@ impl Reader {
                 return Err(Status::data_loss(text).into());
             }
             if !part.data.is_empty() {
-                self.send_bytes(part.data, false).await?;
-                continue;
+                self.send_bytes(part.data.clone(), false).await?;
+                // The output of an attempt that has ended cannot grow, so its end needs no further request.
+                if was_live || self.offset < part.file_bytes {
+                    continue;
+                }
             }
             if was_live && !self.file.live {
                 // The attempt ended during this read, so it may have written more output since.

@@ -157,8 +157,7 @@ pub(super) fn archived_row(
     run: &ArchivedRun,
     index: u32,
 ) -> Result<Option<TaskRow>, QueryError> {
-    let block = archive.tasks_around(run, index)?;
-    Ok(block.into_iter().map(|task| task.row).find(|row| row.index == index))
+    Ok(archive.task(run, index)?.map(|task| task.row))
 }
 
 pub(super) fn no_such_task(run_id: &str, index: u32) -> QueryError {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_client::{Client, submit_run};
-use muster_coordinator::limits::{ARCHIVE_REWRITE_MS, ARCHIVE_TOO_LARGE_KEPT_MS};
+use muster_coordinator::limits::{ARCHIVE_BLOCK_TASKS_MAX, ARCHIVE_REWRITE_MS, ARCHIVE_TOO_LARGE_KEPT_MS};
 use muster_coordinator::query;
-use muster_coordinator::{ArchivedRun, DirArchive};
+use muster_coordinator::{ArchiveReader, ArchivedRun, DirArchive};
 use muster_proto::blob::BlobDigest;
 use muster_proto::v1::{ListTasksReply, ListTasksRequest, Outcome, OutputRequest, TaskResult, WhyRequest};
 use muster_raft::RealDisk;
@@ -124,6 +124,23 @@ async fn archive_is_readable_without_a_host() {
         let file = query::output_file(state, &host.data(), &output).expect("known").resolve(&reader).expect("found");
         assert_eq!((file.attempt, file.bytes, file.live), (1, Some(5), false));
     });
+}
+
+#[tokio::test(start_paused = true)]
+async fn single_tasks_are_found_in_every_block() {
+    let count = ARCHIVE_BLOCK_TASKS_MAX as u32 + 5;
+    let (host, _client) = archived_host(count as usize).await;
+    let run = host.consensus.read(|state| {
+        let run = state.run_by_id("run-1").expect("kept");
+        ArchivedRun { key: run.key(), digest: run.archived().expect("archived").to_vec().into() }
+    });
+    let reader = DirArchive::new(Arc::new(RealDisk), host.data());
+    for index in [count - 1, 0, count - 5, count - 6, count] {
+        let of_block =
+            reader.tasks_around(&run, index).expect("readable").into_iter().find(|task| task.row.index == index);
+        assert_eq!(of_block.is_some(), index < count);
+        assert_eq!(reader.task(&run, index).expect("readable"), of_block);
+    }
 }
 
 #[tokio::test(start_paused = true)]
