@@ -122,9 +122,9 @@ pub(crate) const BUNDLE_HEAD_BYTES_MAX: u64 = 100;
 pub(crate) const FAILURE_OUTPUT_BYTES_MAX: u64 = 64 << 10;
 /// Largest output of a passed test that is shown if the user requests such output.
 pub(crate) const PASSED_OUTPUT_BYTES_MAX: u64 = 8 << 20;
-/// Number of such outputs that are read at once.
-pub(crate) const PASSED_OUTPUTS_AT_ONCE_MAX: usize = 32;
-/// After a vain wait for such an output, its worker is not asked for this many times as long.
+/// Number of outputs that are read at once.
+pub(crate) const OUTPUTS_AT_ONCE_MAX: usize = 32;
+/// After a vain wait for an output, its worker is not asked for this many times as long.
 pub(crate) const SILENT_WORKER_PAUSE_FACTOR: u32 = 10;
 /// Total size of the complete outputs in a JUnit file. Of further outputs, the file holds only the beginning and the
 /// end.

@@ -13,8 +13,8 @@ use muster_report::plural::counted;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::fetch::Fetch;
+use super::output_batches::OutputBatches;
 use super::outputs::{self, Shown};
-use super::passed_outputs::PassedOutputs;
 use super::pytest::{Cache, Loaded, SessionEnds};
 use super::reporting::Reporting;
 use super::{Context, ended};
@@ -23,7 +23,7 @@ use crate::cmd::background_submit::BackgroundSubmit;
 use crate::exit_code::{CommandResult, Failure, INCOMPLETE, INTERRUPTED};
 use crate::host::find::client_failure;
 use crate::host::session::{Notices, Session};
-use crate::limits::{LINGER_POLL, PASSED_OUTPUTS_AT_ONCE_MAX, REDRAW_EVERY, SUBMISSION_PAUSE_MAX};
+use crate::limits::{LINGER_POLL, OUTPUTS_AT_ONCE_MAX, REDRAW_EVERY, SUBMISSION_PAUSE_MAX};
 use crate::out;
 use crate::report::{Event, sanitise};
 use crate::signals::Interrupts;
@@ -49,7 +49,7 @@ pub(crate) struct Follow<'a> {
     /// Reason why some tasks could not be added, if so.
     not_all: Option<Failure>,
     shown: Shown,
-    passed: PassedOutputs,
+    outputs: OutputBatches,
     /// The run as it was when it was opened.
     opened: RunSummary,
 }
@@ -136,7 +136,7 @@ impl<'a> Follow<'a> {
         let (loaded, grows, not_all) = (None, None, None);
         let (shown, ends, opened) = (Shown::default(), SessionEnds::default(), RunSummary::default());
         Ok(Self {
-            passed: PassedOutputs::default(),
+            outputs: OutputBatches::default(),
             context,
             session,
             said,
@@ -315,7 +315,7 @@ impl<'a> Follow<'a> {
                 self.opened = run;
             }
             Kind::Results(results) => {
-                for rows in results.rows.chunks(PASSED_OUTPUTS_AT_ONCE_MAX) {
+                for rows in results.rows.chunks(OUTPUTS_AT_ONCE_MAX) {
                     Box::pin(self.tell_rows(rows)).await;
                 }
             }
@@ -336,33 +336,26 @@ impl<'a> Follow<'a> {
         let ask = |wanted| async move {
             outputs::ask(client.get_or_init(|| session.client()).await.as_ref().ok()?, wanted).await
         };
-        let passed = self.passed.read(&self.run_id, rows, self.shown, ask).await;
-        for (row, passed) in rows.iter().zip(passed) {
+        let read = self.outputs.read(rows, |row| self.shown.wanted(&self.run_id, row), ask).await;
+        for (row, output) in rows.iter().zip(read) {
             self.ends.note(&self.opened, row);
             self.fetch.note(row);
             self.cache.iter_mut().for_each(|cache| cache.note(row));
-            let output = self.whole_output(row).await;
-            self.reporting.row(row, output.as_deref());
-            self.show_output_of_passed(row, passed);
+            if self.shown.includes(row) {
+                self.reporting.row(row, None);
+                self.show_output_of_passed(row, output);
+            } else {
+                self.reporting.row(row, output.as_deref());
+            }
             if let Some(line) = outputs::coverage(row).filter(|_| self.shown.coverage) {
                 self.reporting.reports.tell(Event::Say(&line));
             }
         }
     }
 
-    /// Returns the complete output of a failed test, if it is wanted and available.
-    async fn whole_output(&self, row: &TaskRow) -> Option<Vec<u8>> {
-        let wanted = outputs::wanted(&self.run_id, row).filter(|_| self.shown.whole)?;
-        let client = self.session.client().await.ok()?;
-        outputs::ask(&client, wanted).await
-    }
-
     /// Shows the output of a test that did not fail, if the user asked for it. If the output is too large or not
     /// available, shows how to read it.
     fn show_output_of_passed(&mut self, row: &TaskRow, output: Option<Vec<u8>>) {
-        if !self.shown.includes(row) {
-            return;
-        }
         let (bytes, from) = (outputs::bytes_of_passed(row), outputs::shown_from(row));
         let reports = &mut self.reporting.reports;
         let name = sanitise::line(&row.name);

@@ -10,9 +10,11 @@ use muster_frameworks::go::import_path;
 use muster_frameworks::{described, programs};
 use muster_proto::v1::{Attempt, ListTasksRequest, OutputRequest, RunSummary, TaskRow, TaskSpec};
 
+use super::output_batches::OutputBatches;
 use super::{Context, outputs};
 use crate::exit_code::Failure;
 use crate::host::Reader;
+use crate::limits::{FAILURE_OUTPUT_BYTES_MAX, OUTPUTS_AT_ONCE_MAX};
 use crate::report::attempt;
 use crate::report::go_json::{GoJson, is_excused};
 
@@ -33,10 +35,15 @@ pub(super) async fn print(context: &Context, run: &RunSummary, code: u8, trouble
     let packages = packages(&reader.get(&run.run_id).await?);
     let mut printer = Printer { run_id: &run.run_id, reader, json, packages, silent: BTreeSet::new() };
     let mut request = ListTasksRequest { run_id: run.run_id.clone(), with_specs: true, ..Default::default() };
+    let mut batches = OutputBatches::default();
     loop {
         let page = printer.reader.tasks(&request).await?;
-        for (row, spec) in page.rows.iter().zip(&page.specs) {
-            printer.task(row, spec).await.map_err(|error| Failure::output(&error))?;
+        for (rows, specs) in page.rows.chunks(OUTPUTS_AT_ONCE_MAX).zip(page.specs.chunks(OUTPUTS_AT_ONCE_MAX)) {
+            let wanted = |row: &TaskRow| printer.short_output(row);
+            let read = batches.read(rows, wanted, |wanted| outputs::read_once(&printer.reader, wanted)).await;
+            for ((row, spec), output) in rows.iter().zip(specs).zip(read) {
+                printer.task(row, spec, output).await.map_err(|error| Failure::output(&error))?;
+            }
         }
         if page.next_index == 0 {
             return printer.json.finish(code, troubles).map_err(|error| Failure::output(&error));
@@ -59,7 +66,20 @@ fn packages(run: &RunSummary) -> BTreeMap<String, String> {
 }
 
 impl Printer<'_> {
-    async fn task(&mut self, row: &TaskRow, spec: &TaskSpec) -> io::Result<()> {
+    /// Returns the request for an output that the row lacks, and that is short enough to be read ahead.
+    fn short_output(&self, row: &TaskRow) -> Option<OutputRequest> {
+        let last = deciding(row).filter(|last| !is_excused(row) && !self.silent.contains(&last.worker))?;
+        let report = last.report.as_ref()?;
+        let kept = (report.output_head.len() + report.output_tail.len()) as u64;
+        (kept + 1..=FAILURE_OUTPUT_BYTES_MAX).contains(&report.output_bytes).then(|| self.request(row, last))
+    }
+
+    fn request(&self, row: &TaskRow, last: &Attempt) -> OutputRequest {
+        OutputRequest { run_id: self.run_id.to_owned(), index: row.index, attempt: last.number, ..Default::default() }
+    }
+
+    /// `output`: the whole output, if it was read ahead.
+    async fn task(&mut self, row: &TaskRow, spec: &TaskSpec, output: Option<Vec<u8>>) -> io::Result<()> {
         let (program, test) = programs::of_item(&spec.item);
         let package = match spec.command.as_ref().filter(|_| spec.item.is_empty()) {
             Some(whole) => import_path(Path::new(OsStr::from_bytes(&whole.cwd))).unwrap_or_else(|| row.name.clone()),
@@ -68,8 +88,10 @@ impl Printer<'_> {
         let report = deciding(row).and_then(|last| last.report.as_ref());
         self.json.begin_task(&package, test, report)?;
         // Some readers count the failures that they find in the output.
-        if !is_excused(row) {
-            self.output(row).await?;
+        match output {
+            _ if is_excused(row) => {}
+            Some(output) => self.json.add_output(&output)?,
+            None => self.output(row).await?,
         }
         self.json.end_task(row, report)?;
         outputs::covered(row).map_or(Ok(()), |covered| self.json.add_line(&format!("coverage: {covered}")))
@@ -84,8 +106,7 @@ impl Printer<'_> {
             return self.json.add_output(&kept);
         }
         if !self.silent.contains(&last.worker) {
-            let (run_id, index, attempt) = (self.run_id.to_owned(), row.index, last.number);
-            let request = OutputRequest { run_id, index, attempt, ..Default::default() };
+            let request = self.request(row, last);
             let mut written = Ok(());
             let mut sink = |bytes: &[u8]| {
                 written = self.json.add_output(bytes);

@@ -8,7 +8,7 @@ use muster_proto::v1::{OutputRequest, RunSummary, TaskRow};
 use super::programs::Invocation;
 use crate::exit_code::Failure;
 use crate::host::Reader;
-use crate::limits::FAILURE_OUTPUT_BYTES_MAX;
+use crate::limits::{FAILURE_OUTPUT_BYTES_MAX, PASSED_OUTPUT_BYTES_MAX};
 use crate::report::attempt;
 
 /// Property in which a runner reports code coverage.
@@ -42,6 +42,14 @@ impl Shown {
     pub(super) fn includes(self, row: &TaskRow) -> bool {
         bytes_of_passed(row) > 0 && (self.passed || shown_from(row).is_some())
     }
+
+    /// Returns the request for the output that is shown with this result, unless the row has all of it.
+    pub(super) fn wanted(self, run_id: &str, row: &TaskRow) -> Option<OutputRequest> {
+        if self.includes(row) {
+            return wanted_of_passed(run_id, row, PASSED_OUTPUT_BYTES_MAX);
+        }
+        wanted(run_id, row).filter(|_| self.whole)
+    }
 }
 
 fn property<'a>(row: &'a TaskRow, key: &str) -> Option<&'a str> {
@@ -73,7 +81,7 @@ pub(super) fn bytes_of_passed(row: &TaskRow) -> u64 {
 
 /// Returns the request for the output of a test that did not fail. Returns `None` if there is no output, or more than
 /// `bytes_max`.
-pub(super) fn wanted_of_passed(run_id: &str, row: &TaskRow, bytes_max: u64) -> Option<OutputRequest> {
+fn wanted_of_passed(run_id: &str, row: &TaskRow, bytes_max: u64) -> Option<OutputRequest> {
     let last = row.attempts.last().filter(|_| (1..=bytes_max).contains(&bytes_of_passed(row)))?;
     last.report.as_ref().filter(|report| !report.output_lost)?;
     let (run_id, index, attempt) = (run_id.to_owned(), row.index, last.number);
@@ -115,7 +123,12 @@ pub(super) async fn ask(client: &Client, wanted: OutputRequest) -> Option<Vec<u8
     read.await.inspect_err(|error| tracing::debug!(%error, "cannot read the complete output")).ok()
 }
 
-/// Same as [`ask`], but reads from any source that has the data.
+/// Same as [`ask`], but reads from the source that `reader` has now. Several of these can run at once.
+pub(super) async fn read_once(reader: &Reader, wanted: OutputRequest) -> Option<Vec<u8>> {
+    reader.output_once(wanted).await.inspect_err(|error| tracing::debug!(%error, "cannot read an output")).ok()
+}
+
+/// Same as [`read_once`], but tries again, and looks for another source.
 pub(super) async fn read(reader: &mut Reader, wanted: OutputRequest) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut sink = |more: &[u8]| {

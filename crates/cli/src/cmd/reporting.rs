@@ -1,20 +1,22 @@
 //! The reports of one command, from its arguments. They are created before anything runs, so that a wrong path is
 //! reported early.
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::path::Path;
 
 use muster_frameworks::Framework;
 use muster_frameworks::pytest::listing::Listing;
-use muster_proto::v1::{ListTasksRequest, Outcome, RunOptions, RunSummary, TaskRow, Verdict};
+use muster_proto::v1::{ListTasksRequest, Outcome, OutputRequest, RunOptions, RunSummary, TaskRow, Verdict};
 
+use super::output_batches::OutputBatches;
 use super::outputs::{self, is_framework};
 use super::programs::Invocation;
 use super::{Context, go_json};
 use crate::args::run::ReportArgs;
 use crate::exit_code::{COLLECT, FAILED, Failure, INCOMPLETE, OK};
 use crate::host::Reader;
-use crate::limits::JUNIT_OUTPUT_BYTES_MAX;
+use crate::limits::{JUNIT_OUTPUT_BYTES_MAX, OUTPUTS_AT_ONCE_MAX};
 use crate::out;
 use crate::report::human::Human;
 use crate::report::junit::{Junit, Style};
@@ -218,23 +220,32 @@ async fn fill_junit(context: &Context, junit: &mut Junit, run: &RunSummary) -> R
     let mut reader = Reader::open(&context.place).await?;
     let with_specs = is_framework(run);
     let mut request = ListTasksRequest { run_id: run.run_id.clone(), with_specs, ..Default::default() };
-    let mut left = JUNIT_OUTPUT_BYTES_MAX;
+    let (mut left, mut batches) = (JUNIT_OUTPUT_BYTES_MAX, OutputBatches::default());
+    let request_for = if junit.style().wants_passing_output() { outputs::printed } else { outputs::wanted };
     loop {
         let page = reader.tasks(&request).await?;
-        let mut specs = page.specs.iter();
-        for row in &page.rows {
-            let item = specs.next().map_or("", |spec| spec.item.as_str());
-            let wanted = match item {
-                "" => None,
-                _ if junit.style().wants_passing_output() => outputs::printed(&run.run_id, row),
-                _ => outputs::wanted(&run.run_id, row),
-            };
-            let output = match wanted {
-                Some(wanted) if left > 0 => outputs::read(&mut reader, wanted).await,
-                _ => None,
-            };
-            left = left.saturating_sub(output.as_ref().map_or(0, |output| output.len() as u64));
-            junit.add(run, row, item, output.as_deref());
+        let mut items = page.specs.iter().map(|spec| spec.item.as_str());
+        let tests: BTreeSet<u32> = page
+            .rows
+            .iter()
+            .zip(items.clone())
+            .filter(|(_, item)| !item.is_empty())
+            .map(|(row, _)| row.index)
+            .collect();
+        for rows in page.rows.chunks(OUTPUTS_AT_ONCE_MAX) {
+            let has_room = left > 0;
+            let wanted =
+                |row: &TaskRow| request_for(&run.run_id, row).filter(|_| has_room && tests.contains(&row.index));
+            let read = batches.read(rows, wanted, |wanted| outputs::read_once(&reader, wanted)).await;
+            for (row, mut output) in rows.iter().zip(read) {
+                let is_missed =
+                    |wanted: &OutputRequest| output.is_none() && batches.worker_to_ask(row, wanted).is_some();
+                if let Some(wanted) = wanted(row).filter(is_missed) {
+                    output = outputs::read(&mut reader, wanted).await;
+                }
+                left = left.saturating_sub(output.as_ref().map_or(0, |output| output.len() as u64));
+                junit.add(run, row, items.next().unwrap_or_default(), output.as_deref());
+            }
         }
         if page.next_index == 0 {
             return Ok(());

@@ -268,6 +268,25 @@ impl Reader {
         }
     }
 
+    /// Returns the whole output of an attempt, without a second try.
+    ///
+    /// # Errors
+    /// Same as for [`Reader::output`], and when the source does not answer.
+    pub(crate) async fn output_once(&self, request: OutputRequest) -> Result<Vec<u8>, Failure> {
+        let mut bytes = Vec::new();
+        match &self.source {
+            Source::Offline(data) => data.output(&request, &mut |more| {
+                bytes.extend_from_slice(more);
+                Ok(())
+            })?,
+            Source::Hosted(client) => {
+                let read = async { client.output(request).await?.read_to_end(&mut bytes).await };
+                read.await.map_err(|error| find::client_failure(&error))?;
+            }
+        }
+        Ok(bytes)
+    }
+
     /// Waits after a temporary failure. Then looks for another source, unless the current one is only overloaded.
     async fn again(&mut self, backoff: &mut Backoff, error: ClientError) -> Result<(), Failure> {
         let (error, wait) = backoff.wait_after(error).map_err(|error| match error {

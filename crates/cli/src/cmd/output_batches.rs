@@ -1,4 +1,4 @@
-//! Reads the outputs of passing tests, which only their workers have. One by one, each would cost a round trip.
+//! Reads the outputs of many tests, which only their workers have. One by one, each would cost a round trip.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,29 +7,32 @@ use futures::future::join_all;
 use muster_proto::v1::{OutputRequest, TaskRow};
 use tokio::time::Instant;
 
-use super::outputs::{self, Shown};
-use crate::limits::{PASSED_OUTPUT_BYTES_MAX, SILENT_WORKER_PAUSE_FACTOR};
+use crate::limits::SILENT_WORKER_PAUSE_FACTOR;
 
 #[derive(Default)]
-pub(super) struct PassedOutputs {
+pub(super) struct OutputBatches {
     /// The time until which a worker is not asked. Otherwise each test of a lost worker would wait for it again.
     paused: BTreeMap<String, Instant>,
 }
 
-impl PassedOutputs {
+impl OutputBatches {
+    /// Returns the worker that has this output, unless it has just been waited for in vain.
+    pub(super) fn worker_to_ask<'a>(&self, row: &'a TaskRow, wanted: &OutputRequest) -> Option<&'a String> {
+        let worker = &row.attempts.iter().rfind(|attempt| attempt.number == wanted.attempt)?.worker;
+        self.paused.get(worker).is_none_or(|until| *until <= Instant::now()).then_some(worker)
+    }
+
     /// Returns the output for each row, or `None` if it is not wanted or not available.
     pub(super) async fn read<F: Future<Output = Option<Vec<u8>>>>(
         &mut self,
-        run_id: &str,
         rows: &[TaskRow],
-        shown: Shown,
+        wanted: impl Fn(&TaskRow) -> Option<OutputRequest>,
         ask: impl Fn(OutputRequest) -> F,
     ) -> Vec<Option<Vec<u8>>> {
         let began = Instant::now();
         let one = async |row: &TaskRow| {
-            let worker = &row.attempts.last().filter(|_| shown.includes(row))?.worker;
-            let may_ask = self.paused.get(worker).is_none_or(|until| *until <= began);
-            let wanted = outputs::wanted_of_passed(run_id, row, PASSED_OUTPUT_BYTES_MAX).filter(|_| may_ask)?;
+            let wanted = wanted(row)?;
+            let worker = self.worker_to_ask(row, &wanted)?;
             Some(ask(wanted).await.ok_or_else(|| (worker.clone(), began.elapsed())))
         };
         let answers = join_all(rows.iter().map(&one)).await;
@@ -48,6 +51,7 @@ mod tests {
     use muster_proto::v1::TaskResult;
 
     use super::*;
+    use crate::cmd::outputs::printed;
     use crate::report::human::tests::failed_row;
 
     /// The clock is simulated.
@@ -65,9 +69,9 @@ mod tests {
             }
             (wanted.index == 3).then(Vec::new)
         };
-        let (mut outputs, began) = (PassedOutputs::default(), Instant::now());
+        let (mut outputs, began) = (OutputBatches::default(), Instant::now());
         for _ in 0..3 {
-            let read = outputs.read("r", &rows, Shown { passed: true, ..Shown::default() }, ask).await;
+            let read = outputs.read(&rows, |row| printed("r", row), ask).await;
             assert_eq!(read, [None, None, None, Some(Vec::new())]);
         }
         assert_eq!(began.elapsed().as_secs(), 5);
