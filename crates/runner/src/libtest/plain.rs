@@ -84,12 +84,13 @@ pub(super) fn execute(
     let failed: Vec<(&str, &Path)> = summary.failed.iter().filter_map(output_of).collect();
     let is_spoilt = failed.is_empty() && end.code != Some(0);
     sections::split(runner.printed.part(from, until)?, Wanted { failed: &failed, passed: &[], in_turn: false })?;
+    let failed: BTreeSet<String> = summary.failed.into_iter().collect();
     while let Some((name, item)) = waiting.pop_first() {
         let of = |outcome| TestResult { token: item.token, outcome, ..TestResult::default() };
         let result = if !summary.is_whole {
             add_output(&item, &runner.printed.last_since(from)?)?;
             ended_with(TestResult { output_bytes: bytes_of(&item), ..of(Outcome::Crashed) }, end)
-        } else if summary.failed.contains(&name) {
+        } else if failed.contains(&name) {
             failure(&item, "")
         } else if is_spoilt && waiting.is_empty() {
             spoilt(of(Outcome::Passed), end)

@@ -3,7 +3,7 @@
 //! Output that bypassed the capture (for example of a program that a test ran) comes earlier. It follows `test NAME ...
 //! ` if tests run one after another; otherwise it can be anywhere.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
@@ -47,8 +47,8 @@ pub(super) struct Wanted<'a> {
 pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
     let Wanted { failed, passed, in_turn } = wanted;
     let mut from = BufReader::with_capacity(READ_BYTES, from);
-    let all = [failed, passed].concat();
-    let mut outputs = Outputs { paths: all.iter().copied().collect(), open: None };
+    let mut outputs = Outputs { paths: failed.iter().chain(passed).copied().collect(), open: None };
+    let passed: BTreeSet<&str> = passed.iter().map(|(name, _)| *name).collect();
     let (mut part, mut found, mut line) = (Part::Nobody, 0, Vec::new());
     loop {
         line.clear();
@@ -63,21 +63,21 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
             Part::Nobody | Part::Raw(_) | Part::Successes if text == FAILURES => part = Part::Failures,
             Part::Nobody | Part::Raw(_) if text == SUCCESSES && !passed.is_empty() => part = Part::Successes,
             Part::Nobody | Part::Raw(_) => {
-                if let Some((name, behind)) = in_turn.then(|| begun(&line, &all)).flatten() {
+                if let Some((name, behind)) = in_turn.then(|| begun(&line, &outputs.paths)).flatten() {
                     part = name.map_or(Part::Nobody, Part::Raw);
                     rest = behind;
                 }
             }
             Part::Successes | Part::Shown(_) if text == SUCCESSES => part = Part::Nobody,
             Part::Successes | Part::Shown(_) => {
-                if let Some((name, _)) = passed.iter().find(|(name, _)| is_header(text, name)) {
+                if let Some(name) = header(text).and_then(|name| passed.get(name)) {
                     part = Part::Shown(name);
                     continue;
                 }
             }
             Part::Failures | Part::Captured(_) => {
                 let next = failed.get(found).map(|(name, _)| *name);
-                if let Some(name) = next.filter(|name| is_header(text, name)) {
+                if let Some(name) = next.filter(|name| header(text) == Some(name)) {
                     (part, found) = (Part::Captured(name), found + 1);
                     continue;
                 } else if next.is_none() && text == FAILURES {
@@ -109,7 +109,7 @@ pub(super) fn split_uncaptured<'a>(from: impl Read, tests: &[(&'a str, &'a Path)
             return outputs.close();
         }
         let mut rest = &line[..];
-        if let Some((name, behind)) = begun(&line, tests) {
+        if let Some((name, behind)) = begun(&line, &outputs.paths) {
             (part, rest) = (name.map_or(Part::Nobody, Part::Raw), behind);
         } else if is_over && (line.trim_ascii() == FAILURES || line.starts_with(b"test result: ")) {
             part = Part::Over;
@@ -164,17 +164,18 @@ fn find(bytes: &[u8], part: &[u8]) -> Option<usize> {
 }
 
 /// Parses `test NAME ... `. Returns the name if it is one of these tests, and the text after it.
-fn begun<'a, 'b>(line: &'b [u8], tests: &[(&'a str, &Path)]) -> Option<(Option<&'a str>, &'b [u8])> {
+fn begun<'a, 'b>(line: &'b [u8], tests: &BTreeMap<&'a str, &Path>) -> Option<(Option<&'a str>, &'b [u8])> {
     let line = line.strip_prefix(b"test ")?;
     let at = line.windows(5).position(|window| window == b" ... ")?;
     let said = line[..at].strip_suffix(b" - should panic").unwrap_or(&line[..at]);
-    let name = tests.iter().map(|(name, _)| *name).find(|name| name.as_bytes() == said);
+    let name = str::from_utf8(said).ok().and_then(|said| tests.get_key_value(said)).map(|(name, _)| *name);
     Some((name, &line[at + 5..]))
 }
 
-fn is_header(line: &[u8], name: &str) -> bool {
-    let inner = line.strip_prefix(b"---- ").and_then(|line| line.strip_suffix(b" stdout ----"));
-    inner.is_some_and(|inner| inner.strip_suffix(b" - should panic").unwrap_or(inner) == name.as_bytes())
+/// Returns the name in `---- NAME stdout ----`.
+fn header(line: &[u8]) -> Option<&str> {
+    let inner = line.strip_prefix(b"---- ")?.strip_suffix(b" stdout ----")?;
+    str::from_utf8(inner.strip_suffix(b" - should panic").unwrap_or(inner)).ok()
 }
 
 /// Returns true if the harness writes this after `test NAME ... ` when the test is over.
