@@ -65,6 +65,9 @@ pub fn paragraph(text: &str) -> String {
 }
 
 fn output_line(bytes: &[u8], colours: Colours) -> String {
+    if bytes.iter().all(|byte| matches!(byte, b' '..=b'~' | b'\t')) {
+        return String::from_utf8_lossy(bytes).into_owned();
+    }
     let mut out = OutputLine { text: String::with_capacity(bytes.len()), repeated: None };
     let mut coloured = false;
     for chunk in bytes.utf8_chunks() {

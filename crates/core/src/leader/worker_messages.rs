@@ -71,7 +71,7 @@ impl<C: Caller> Leader<C> {
     fn started(&mut self, state: &State, session: u64, started: &Started) {
         let Some(known) = state.session(session) else { return };
         let tokens: BTreeSet<_> = started.tokens.iter().collect();
-        let attempts: Vec<_> = known.leases().filter(|(token, _)| tokens.contains(token)).collect();
+        let attempts: Vec<_> = tokens.into_iter().filter_map(|token| Some((*token, known.leased(*token)?))).collect();
         attempts.iter().for_each(|(token, _)| self.recalls.started(session, *token));
         self.plan_due |= !attempts.is_empty();
         let doubtful = started.doubtful.iter().copied().collect();

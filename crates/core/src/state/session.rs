@@ -106,6 +106,11 @@ impl Session {
         self.leases.iter().map(|(token, task)| (*token, *task))
     }
 
+    /// Returns the task of the lease with this token, if the session holds it.
+    pub fn leased(&self, token: u64) -> Option<TaskRef> {
+        self.leases.get(&token).copied()
+    }
+
     /// Returns true if the session holds the lease with this token.
     pub fn holds(&self, token: u64) -> bool {
         self.leases.contains_key(&token)

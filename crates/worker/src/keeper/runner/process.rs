@@ -191,7 +191,9 @@ impl Runner {
 
     /// Takes out a test that was handed over, whatever its position.
     pub(super) fn take_fed(&mut self, token: u64) -> Option<Start> {
-        let at = self.fed.iter().position(|start| start.token == token)?;
+        let search = || self.fed.iter().position(|start| start.token == token);
+        // Tokens are usually in order, but parallel tests begin in any.
+        let at = self.fed.binary_search_by_key(&token, |start| start.token).ok().or_else(search)?;
         self.fed.remove(at)
     }
 
