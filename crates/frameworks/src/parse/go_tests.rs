@@ -16,6 +16,8 @@ const LOGGED_ON: &[u8] = b"        ";
 #[derive(Default)]
 pub(super) struct Tests {
     open: BTreeMap<String, Test>,
+    /// Counts of those. A package can have thousands of paused tests, too many to search for each line.
+    counts: Counts,
     /// Packages with a failed test.
     failed: BTreeSet<String>,
     /// Reason for which the whole program died, and the running test that printed it. If that test ends, the program
@@ -25,7 +27,25 @@ pub(super) struct Tests {
     told_of_reports: bool,
 }
 
-/// One of them.
+/// Numbers of open tests. A top is a test that is not a subtest.
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    running: isize,
+    tops: isize,
+    running_tops: isize,
+}
+
+impl Counts {
+    /// Counts a test in, or out if `step` is -1.
+    fn add(&mut self, id: &str, paused: bool, step: isize) {
+        let (running, top) = (isize::from(!paused), isize::from(!id.contains('/')));
+        self.running += step * running;
+        self.tops += step * top;
+        self.running_tops += step * running * top;
+    }
+}
+
+/// An open test.
 #[derive(Default)]
 struct Test {
     paused: bool,
@@ -66,8 +86,18 @@ impl Tests {
     pub(super) fn begin(&mut self, id: &str) {
         if self.open.len() < GO_TESTS_MAX {
             let has_twin = self.open.get(id).is_some_and(|test| test.paused);
-            self.open.insert(id.to_owned(), Test { has_twin, ..Test::default() });
+            self.put(id, Test { has_twin, ..Test::default() });
         }
+    }
+
+    fn put(&mut self, id: &str, test: Test) {
+        self.take(id);
+        self.counts.add(id, test.paused, 1);
+        self.open.insert(id.to_owned(), test);
+    }
+
+    fn take(&mut self, id: &str) -> Option<Test> {
+        self.open.remove(id).inspect(|test| self.counts.add(id, test.paused, -1))
     }
 
     /// Returns true if two tests of this name have begun and not ended.
@@ -77,8 +107,8 @@ impl Tests {
 
     /// Records that a test is paused or continues.
     pub(super) fn set_paused(&mut self, id: &str, paused: bool) {
-        if let Some(test) = self.open.get_mut(id) {
-            test.paused = paused;
+        if let Some(test) = self.take(id) {
+            self.put(id, Test { paused, ..test });
         }
     }
 
@@ -89,21 +119,25 @@ impl Tests {
 
     /// Returns true if any test is running.
     pub(super) fn is_any_running(&self) -> bool {
-        self.open.values().any(|test| !test.paused)
+        self.counts.running > 0
     }
 
     /// Returns true if another test is running that is not a subtest.
     pub(super) fn is_running_beside(&self, id: Option<&str>) -> bool {
-        self.beside(id).any(|test| !test.paused)
+        self.beside(id).running_tops > 0
     }
 
     /// Returns true if any test except this one and its subtests has begun and not ended.
     pub(super) fn is_open_beside(&self, id: Option<&str>) -> bool {
-        self.beside(id).next().is_some()
+        self.beside(id).tops > 0
     }
 
-    fn beside(&self, id: Option<&str>) -> impl Iterator<Item = &Test> {
-        self.open.iter().filter(move |(name, _)| !name.contains('/') && Some(name.as_str()) != id).map(|(_, test)| test)
+    fn beside(&self, id: Option<&str>) -> Counts {
+        let mut counts = self.counts;
+        if let Some((id, test)) = id.and_then(|id| self.open.get_key_value(id)) {
+            counts.add(id, test.paused, -1);
+        }
+        counts
     }
 
     /// Reads output of a test, or of no known test: a line or a part of one.
@@ -128,10 +162,10 @@ impl Tests {
 
     /// Ends a test and returns its result.
     pub(super) fn end(&mut self, id: String, outcome: CaseOutcome, wall_us: Option<u64>) -> CaseEnd {
-        let test = self.open.remove(&id).unwrap_or_default();
+        let test = self.take(&id).unwrap_or_default();
         if test.has_twin {
             let logged = test.logged.clone().filter(|_| outcome == CaseOutcome::Passed);
-            self.open.insert(id.clone(), Test { paused: true, logged, ..Test::default() });
+            self.put(&id, Test { paused: true, logged, ..Test::default() });
         }
         self.death.take_if(|(by, _)| by.as_ref() == Some(&id));
         if outcome == CaseOutcome::Failed

@@ -32,6 +32,8 @@ pub(super) struct BatchProcess<'a> {
     alone: bool,
     /// By name.
     tests: &'a mut BTreeMap<String, Test>,
+    /// Names of the running tests, as of the last output. Searching all tests for each line would take quadratic time.
+    in_flight: BTreeSet<String>,
     began: Instant,
     /// Number of tests that have ended in this process.
     ended: usize,
@@ -71,6 +73,7 @@ impl<'a> BatchProcess<'a> {
             asked,
             alone,
             tests,
+            in_flight: BTreeSet::new(),
             began: Instant::now(),
             ended: 0,
             failed: 0,
@@ -105,8 +108,10 @@ impl<'a> BatchProcess<'a> {
             for event in events.drain(..) {
                 self.event(runner, event)?;
             }
-            for test in self.tests.values_mut().filter(|test| test.undecided().is_some_and(|left| left.is_zero())) {
-                test.begin(runner)?;
+            self.in_flight.retain(|name| self.tests.get(name).is_some_and(Test::is_running));
+            for name in &self.in_flight {
+                let decided = self.tests.get_mut(name).filter(|test| test.undecided() == Some(Duration::ZERO));
+                decided.map_or(Ok(()), |test| test.begin(runner))?;
             }
             match step {
                 Step::More => {}
@@ -134,9 +139,13 @@ impl<'a> BatchProcess<'a> {
 
     /// Returns the maximum time to wait for the program's next output.
     fn patience(&self) -> Option<Duration> {
-        let are_parallel = self.tests.values().filter(|test| test.is_running()).nth(1).is_some();
-        let settles = (are_parallel || self.finished && !self.settled).then_some(SETTLE_MAX);
-        self.tests.values().filter_map(Test::undecided).chain(settles).chain(self.left()).min()
+        let settles = (self.in_flight.len() > 1 || self.finished && !self.settled).then_some(SETTLE_MAX);
+        self.in_flight
+            .iter()
+            .filter_map(|name| self.tests.get(name)?.undecided())
+            .chain(settles)
+            .chain(self.left())
+            .min()
     }
 
     /// Returns the time until the process is killed, as `go test` does it. The program's own time limit does not cover
@@ -170,6 +179,7 @@ impl<'a> BatchProcess<'a> {
                     test.held.add(&test.item, &main_output::section("", &printed));
                 }
                 self.tests.get_mut(&id).into_iter().for_each(|test| test.goes(Stage::Running));
+                self.in_flight.insert(id);
             }
             Event::Paused { id } => self.tests.get_mut(&id).into_iter().for_each(|test| test.goes(Stage::Paused)),
             Event::Continued { id } => {
@@ -178,6 +188,7 @@ impl<'a> BatchProcess<'a> {
                     test.goes(Stage::Running);
                     test.begin(runner)?;
                 }
+                self.in_flight.insert(id);
             }
             Event::Output { id: Some(id), bytes } => {
                 let test = self.tests.get_mut(top(&id)).filter(|_| self.asked.verbose || !is_frame(&bytes, &id));
