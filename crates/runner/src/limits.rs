@@ -51,6 +51,8 @@ pub(crate) const LIBTEST_NAMES_BYTES_MAX: usize = 512 << 10;
 pub(crate) const GO_LATE_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of failed subtests that a message names.
 pub(crate) const SUBTESTS_NAMED_MAX: usize = 5;
+/// Maximum size of the messages of subtests that are held back for one Go test. Later ones are shown with any result.
+pub(crate) const SUBTEST_LOGS_BYTES_MAX: usize = 16 << 20;
 /// Maximum time for a test to report that it waits for others. After that, it has begun.
 pub(crate) const BEGIN_HOLD_MAX: Duration = Duration::from_millis(10);
 /// Pause between two checks whether a process that lists tests is still alive.

@@ -25,3 +25,46 @@ fn verbose_and_failed_runs_show_it_once() {
         assert_eq!(counts, shown, "GOFLAGS={goflags} {args}: {}", done.stdout);
     }
 }
+
+const TABLE: &str = "\
+func TestTable(t *testing.T) {
+    for _, name := range []string{\"good\", \"bad\", \"left\", \"last\"} {
+        t.Run(name, func(t *testing.T) {
+            t.Log(\"input of \" + name)
+            switch name {
+            case \"good\": println(\"printed by good\")
+            case \"bad\": t.Error(\"wrong\\nand why\")
+            case \"left\": t.Skip(\"not today\")
+            case \"last\": if testing.Short() { os.Exit(3) }
+            }
+        })
+    }
+}";
+
+#[test]
+fn failed_table_shows_only_its_failed_cases() {
+    let Some(done) = run_code(TABLE, "", ".") else { return };
+    let texts = [
+        "printed by good",
+        "--- FAIL: TestTable/bad",
+        "input of bad",
+        "and why\n",
+        "input of good",
+        "not today",
+        "--- PASS",
+    ];
+    assert_eq!(
+        texts.map(|text| done.stdout.contains(text)),
+        [true, true, true, true, false, false, false],
+        "{}",
+        done.stdout
+    );
+    let Some(verbose) = run_code(TABLE, "", ". -v") else { return };
+    verbose.says("input of good").says("--- PASS: TestTable/good");
+}
+
+#[test]
+fn crashed_table_shows_what_its_cases_have_logged() {
+    let Some(done) = run_code(TABLE, "", ". -short") else { return };
+    done.exits(1).says("input of bad").says("input of last");
+}

@@ -324,6 +324,12 @@ fn reported(id: &str, line: &[u8]) -> Option<CaseOutcome> {
     (before.is_empty() || before.ends_with(b"::")).then_some(outcome)
 }
 
+/// Returns true if a message of `t.Log` or the like begins with this line.
+pub fn is_go_log(line: &[u8]) -> bool {
+    logged(line)
+        .is_some_and(|(name, ..)| line.strip_prefix(LOGGED).is_some_and(|rest| rest.starts_with(name.as_bytes())))
+}
+
 /// Parses `    file_test.go:12: text`, also after output without a newline.
 fn logged(line: &[u8]) -> Option<(String, u32, &[u8])> {
     let extension = find(line, b".go:")?;
@@ -416,6 +422,21 @@ mod tests {
         tests.output(Some("TestX"), b"    a_test.go:3: begins\n");
         tests.end("TestX/a/b".into(), CaseOutcome::Failed, None);
         assert_eq!(tests.end("TestX".into(), CaseOutcome::Failed, None).message, "a subtest failed");
+    }
+
+    #[test]
+    fn last_of_many_paused_tests_has_its_reason() {
+        let mut tests = Tests::default();
+        for number in 0..20_000 {
+            tests.begin(&format!("Test{number}"));
+            tests.set_paused(&format!("Test{number}"), true);
+        }
+        assert!(!tests.is_any_running() && tests.is_open_beside(Some("Test0")));
+        tests.set_paused("Test19999", false);
+        assert!(tests.is_running_beside(None) && !tests.is_running_beside(Some("Test19999")));
+        tests.output(Some("Test19999"), b"    a_test.go:3: wrong\n");
+        assert_eq!(tests.end("Test19999".into(), CaseOutcome::Failed, None).message, "wrong");
+        assert!(!tests.is_any_running());
     }
 
     #[test]

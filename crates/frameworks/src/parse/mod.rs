@@ -20,6 +20,7 @@ mod test2json;
 mod text;
 
 use crate::limits::{JSON_LINE_BYTES_MAX, TEXT_LINE_BYTES_MAX};
+pub use go_tests::is_go_log;
 pub use go_writes::GoWrites;
 use lines::{LineReader, Lines};
 

@@ -192,7 +192,7 @@ impl<'a> BatchProcess<'a> {
             }
             Event::Output { id: Some(id), bytes } => {
                 let test = self.tests.get_mut(top(&id)).filter(|_| self.asked.verbose || !is_frame(&bytes, &id));
-                test.into_iter().for_each(|test| test.held.add(&test.item, &bytes));
+                test.into_iter().for_each(|test| test.output(&id, &bytes));
             }
             Event::Output { id: None, bytes } => self.nobodys(&bytes),
             Event::Ended(end) if top(&end.id) == end.id => return self.test_ended(runner, end),

@@ -8,6 +8,7 @@ mod batch;
 mod coverage;
 mod flags;
 mod main_output;
+mod subtest_logs;
 mod test;
 #[cfg(test)]
 mod tests;

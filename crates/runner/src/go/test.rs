@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use muster_frameworks::parse::{CaseEnd, CaseOutcome};
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
+use super::subtest_logs::SubtestLogs;
 use crate::limits::{BEGIN_HOLD_MAX, SUBTESTS_NAMED_MAX};
 use crate::outputs::Held;
 use crate::runner::Runner;
@@ -43,6 +44,7 @@ pub(super) struct Test {
     /// True if a round has passed. A skipped one does not undo that.
     has_passed: bool,
     pub(super) held: Held,
+    subtest_logs: SubtestLogs,
     /// Names of failed subtests without failed subtests of their own.
     failed: Vec<String>,
     failed_more: usize,
@@ -63,6 +65,7 @@ impl Test {
             rounds_us: 0,
             has_passed: false,
             held: Held::default(),
+            subtest_logs: SubtestLogs::default(),
             failed: Vec::new(),
             failed_more: 0,
             first: None,
@@ -98,7 +101,7 @@ impl Test {
         std::mem::take(&mut self.held).discard(&self.item);
         (self.stage, self.ran) = (Stage::Waiting, Duration::ZERO);
         (self.rounds, self.rounds_us, self.has_passed) = (0, 0, false);
-        (self.first, self.failed_more) = (None, 0);
+        (self.first, self.failed_more, self.subtest_logs) = (None, 0, SubtestLogs::default());
         self.failed.clear();
     }
 
@@ -124,6 +127,17 @@ impl Test {
     /// follows.
     pub(super) fn pending(&self) -> TestResult {
         TestResult { more: true, ..self.result(Outcome::Suspect) }
+    }
+
+    /// Adds output of the test, or of its subtest `id`.
+    pub(super) fn output(&mut self, id: &str, bytes: &[u8]) {
+        let mut show = |bytes: &[u8]| self.held.add(&self.item, bytes);
+        if self.alone || !id.contains('/') { show(bytes) } else { self.subtest_logs.add(id, bytes, show) }
+    }
+
+    fn keep_output(&mut self, result: &mut TestResult) {
+        self.subtest_logs.release(|bytes| self.held.add(&self.item, bytes));
+        std::mem::take(&mut self.held).keep(&self.item, result);
     }
 
     /// Records the end of a subtest.
@@ -159,7 +173,7 @@ impl Test {
             result.phase = if outcome == Outcome::Failed { "call".to_owned() } else { String::new() };
         }
         if outcome == Outcome::Failed || self.alone {
-            self.held.keep(&self.item, &mut result);
+            self.keep_output(&mut result);
         } else {
             self.held.discard(&self.item);
         }
@@ -173,10 +187,10 @@ impl Test {
     }
 
     /// Returns the result of a test that did not end by itself, with all its output.
-    pub(super) fn gone(self, outcome: Outcome, message: &str) -> TestResult {
+    pub(super) fn gone(mut self, outcome: Outcome, message: &str) -> TestResult {
         let mut result = self.result(outcome);
         message.clone_into(&mut result.message);
-        self.held.keep(&self.item, &mut result);
+        self.keep_output(&mut result);
         result
     }
 
