@@ -19,6 +19,7 @@ mod printed;
 mod runner;
 mod selection;
 mod stream;
+mod termination;
 #[cfg(test)]
 mod testing;
 mod unrunnable;

@@ -1,6 +1,6 @@
-//! Output of `TestMain` is shown where `go test` shows it.
+//! Output of tests and of `TestMain` is shown where `go test` shows it.
 
-use super::run_code;
+use super::{Module, run_code};
 
 const CODE: &str = "\
 func TestMain(m *testing.M) { println(\"db is up\"); code := m.Run(); println(\"db is down\"); os.Exit(code) }
@@ -9,7 +9,7 @@ func TestFailsToo(t *testing.T) { t.Error(\"also wrong\") }
 func TestPasses(t *testing.T) { t.Log(\"logged\") }";
 
 #[test]
-fn verbose_and_failed_runs_show_it_once() {
+fn verbose_and_failed_runs_show_main_once() {
     let expected = [
         ("", "-run Passes", [0, 0, 0]),
         ("", "-run Passes -v", [1, 1, 1]),
@@ -67,4 +67,18 @@ fn failed_table_shows_only_its_failed_cases() {
 fn crashed_table_shows_what_its_cases_have_logged() {
     let Some(done) = run_code(TABLE, "", ". -short") else { return };
     done.exits(1).says("input of bad").says("input of last");
+}
+
+#[test]
+fn test_that_times_out_shows_its_output() {
+    let Some(module) = Module::new("whole") else { return };
+    let code = r#"package p
+import ("testing"; "time")
+func TestHangs(t *testing.T) {
+    println("printed")
+    t.Run("case", func(t *testing.T) { t.Log("waits for the server"); time.Sleep(time.Hour) })
+}"#;
+    module.sandbox.write("hangs/p_test.go", code);
+    let done = module.muster(&["run", "./hangs", "--timeout", "2s"]).exits(1);
+    done.says("1 timed_out").says("printed").says("waits for the server");
 }

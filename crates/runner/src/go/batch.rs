@@ -16,6 +16,7 @@ use crate::limits::{GO_LATE_MAX, NOBODYS_BYTES_MAX, SETTLE_MAX};
 use crate::outputs::Held;
 use crate::runner::Runner;
 use crate::stream::{Step, Stream};
+use crate::termination::DelayedTermination;
 use crate::unrunnable::not_here;
 
 /// Exit code of a program if a test failed.
@@ -96,6 +97,7 @@ impl<'a> BatchProcess<'a> {
             Ok(stream) => stream,
             Err(error) => return self.give_up(runner, &format!("cannot be started: {error}")),
         };
+        let termination = DelayedTermination::begin()?;
         let (mut events, mut settled_at) = (Vec::new(), Instant::now());
         loop {
             runner.flush()?;
@@ -107,6 +109,11 @@ impl<'a> BatchProcess<'a> {
             }
             for event in events.drain(..) {
                 self.event(runner, event)?;
+            }
+            if termination.is_due() {
+                // The keeper reports these tests, with what it finds in their files.
+                self.tests.values_mut().for_each(Test::save_output);
+                return Ok(());
             }
             self.in_flight.retain(|name| self.tests.get(name).is_some_and(Test::is_running));
             for name in &self.in_flight {
@@ -121,6 +128,7 @@ impl<'a> BatchProcess<'a> {
                 }
                 Step::Silence => self.settle(runner)?,
                 Step::Over(end) => {
+                    drop(termination);
                     self.over(runner, end)?;
                     return runner.flush();
                 }

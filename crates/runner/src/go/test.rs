@@ -135,6 +135,13 @@ impl Test {
         if self.alone || !id.contains('/') { show(bytes) } else { self.subtest_logs.add(id, bytes, show) }
     }
 
+    /// Writes the output of a test that is being stopped. One that has not begun will use its file again.
+    pub(super) fn save_output(&mut self) {
+        if self.begun {
+            self.keep_output(&mut TestResult::default());
+        }
+    }
+
     fn keep_output(&mut self, result: &mut TestResult) {
         self.subtest_logs.release(|bytes| self.held.add(&self.item, bytes));
         std::mem::take(&mut self.held).keep(&self.item, result);
