@@ -19,7 +19,7 @@ pub struct GoWrites {
     /// Size of a part of a write that has more parts after it.
     part_bytes: usize,
     report: Report,
-    /// End of a part of joined writes that may be the beginning of a line of Go.
+    /// End of a part that may be the beginning of a line of Go.
     cut: Vec<u8>,
     /// True if the last line of joined writes belongs to a report.
     in_report: bool,
@@ -52,14 +52,24 @@ impl GoWrites {
     }
 
     fn report(&mut self, write: &[u8], mut at_line: bool, events: &mut Vec<Event>) {
-        for line in write.split_inclusive(|byte| *byte == b'\n') {
+        let goes_on = write.len() == self.part_bytes;
+        at_line |= !self.cut.is_empty();
+        let text = [&std::mem::take(&mut self.cut), write].concat();
+        for line in text.split_inclusive(|byte| *byte == b'\n') {
+            // Only the next part shows whether this line is a report.
+            let is_unclear = !line.ends_with(b"\n") && b"---".starts_with(line.trim_ascii_start());
+            if goes_on && at_line && is_unclear && line.len() < self.part_bytes {
+                self.cut.extend_from_slice(line);
+                at_line = false;
+                break;
+            }
             if at_line && line.trim_ascii_start().starts_with(b"--- ") {
                 self.marked.read(&[MARKER], events);
             }
             self.marked.read(line, events);
             at_line = line.ends_with(b"\n");
         }
-        self.report = if write.len() == self.part_bytes { Report::GoesOn { line: at_line } } else { Report::No };
+        self.report = if goes_on { Report::GoesOn { line: at_line } } else { Report::No };
     }
 
     /// Reads output that may contain several writes of Go.
@@ -221,12 +231,16 @@ mod tests {
     #[test]
     fn long_reports_come_in_parts() {
         let subtests = |line: &str| (0..200).map(|number| line.replace('#', &number.to_string())).collect::<String>();
-        let runs = subtests("=== RUN   TestA/#\n");
-        let mut writes: Vec<&str> = vec!["=== RUN   TestA\n"];
-        writes.extend(runs.split_inclusive('\n'));
-        let report = format!("--- PASS: TestA (0.00s)\n{}", subtests("    --- PASS: TestA/# (0.00s)\n"));
-        writes.extend([report.as_str(), "PASS\n"]);
-        assert_eq!(ends(&writes).len(), 201);
+        // Each length of the first line cuts a later one at another place.
+        for shift in 1..40 {
+            let runs = subtests("=== RUN   TestA/#\n");
+            let mut writes: Vec<&str> = vec!["=== RUN   TestA\n"];
+            writes.extend(runs.split_inclusive('\n'));
+            let lines = subtests("    --- PASS: TestA/# (0.00s)\n");
+            let report = format!("--- PASS: TestA ({}.00s)\n{lines}", "0".repeat(shift));
+            writes.extend([report.as_str(), "PASS\n"]);
+            assert_eq!(ends(&writes).len(), 201, "{shift}");
+        }
     }
 
     #[test]
