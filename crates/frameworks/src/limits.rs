@@ -89,6 +89,8 @@ pub(crate) const CASE_MESSAGE_LINES_MAX: usize = 16;
 pub const TAP_POINTS_MAX: usize = RUN_TASKS_MAX as usize;
 /// Problems that are reported for one stream.
 pub const STREAM_PROBLEMS_MAX: usize = 100;
+/// Messages of a Go test among which the reason for its failure is searched. The last ones are kept.
+pub(crate) const GO_MESSAGES_MAX: usize = 32;
 /// Running or paused Go tests for which data is kept. It allows the largest package that gets one process.
 pub const GO_TESTS_MAX: usize = 256 << 10;
 /// Maximum number of bytes held of a Go program's output after its last test. They are held until it is known that the

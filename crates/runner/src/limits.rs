@@ -49,6 +49,8 @@ pub(crate) const GO_NAMES_BYTES_MAX: usize = 120 << 10;
 pub(crate) const LIBTEST_NAMES_BYTES_MAX: usize = 512 << 10;
 /// Maximum time by which a Go program may exceed its `-timeout`, as in `go test`.
 pub(crate) const GO_LATE_MAX: Duration = Duration::from_secs(60);
+/// Size of the beginning of a Go file in which the lines that log messages are looked up.
+pub(crate) const GO_SOURCE_BYTES_MAX: u64 = 16 << 20;
 /// Maximum number of failed subtests that a message names.
 pub(crate) const SUBTESTS_NAMED_MAX: usize = 5;
 /// Maximum size of the messages of subtests that are held back for one Go test. Later ones are shown with any result.

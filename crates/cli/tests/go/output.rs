@@ -82,3 +82,16 @@ func TestHangs(t *testing.T) {
     let done = module.muster(&["run", "./hangs", "--timeout", "2s"]).exits(1);
     done.says("1 timed_out").says("printed").says("waits for the server");
 }
+
+#[test]
+fn message_of_a_cleanup_is_not_the_reason() {
+    let code = "\
+func open(t *testing.T) { t.Cleanup(func() { t.Log(\"closed\") }) }
+func check(t *testing.T) { t.Helper(); t.Error(\"not equal\") }
+func TestA(t *testing.T) { open(t)
+    t.Fatal(\"no such user\") }
+func TestB(t *testing.T) { t.Run(\"case\", func(t *testing.T) { open(t)
+    check(t) }) }";
+    let Some(done) = run_code(code, "", ".") else { return };
+    done.exits(1).says("a_test.go:7 · failed: no such user").says("a_test.go:9 · case failed: not equal");
+}

@@ -2,11 +2,11 @@
 //!
 //! Go's formats report that a test failed, but not why. The reason is in the messages that the test logged.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::text::{file, find, joined, number, one_line, without_newline};
-use super::{CaseEnd, CaseOutcome};
-use crate::limits::{CASE_MESSAGE_BYTES_MAX, CASE_MESSAGE_LINES_MAX, GO_PACKAGES_MAX, GO_TESTS_MAX};
+use super::{CaseEnd, CaseOutcome, Logged};
+use crate::limits::{CASE_MESSAGE_BYTES_MAX, CASE_MESSAGE_LINES_MAX, GO_MESSAGES_MAX, GO_PACKAGES_MAX, GO_TESTS_MAX};
 
 /// Indentation that `testing` gives to the first line of a logged message, and below that to its other lines.
 const LOGGED: &[u8] = b"    ";
@@ -54,9 +54,9 @@ struct Test {
     /// Outcome of the test, once its line `--- FAIL` or similar was read. The lines after it describe the failure.
     reported: Option<CaseOutcome>,
     subtest_failed: bool,
-    /// Last message that the test logged: its place and its lines.
-    logged: Option<(String, u32, Vec<Vec<u8>>)>,
-    /// True if more lines of that message can follow.
+    /// Last messages that the test logged: the place and the lines of each.
+    logged: VecDeque<(String, u32, Vec<Vec<u8>>)>,
+    /// True if more lines of the last one can follow.
     logging: bool,
     panic: Option<String>,
     /// Place at which the test called the code that panicked.
@@ -164,7 +164,7 @@ impl Tests {
     pub(super) fn end(&mut self, id: String, outcome: CaseOutcome, wall_us: Option<u64>) -> CaseEnd {
         let test = self.take(&id).unwrap_or_default();
         if test.has_twin {
-            let logged = test.logged.clone().filter(|_| outcome == CaseOutcome::Passed);
+            let logged = if outcome == CaseOutcome::Passed { test.logged.clone() } else { VecDeque::new() };
             self.put(&id, Test { paused: true, logged, ..Test::default() });
         }
         self.death.take_if(|(by, _)| by.as_ref() == Some(&id));
@@ -238,7 +238,7 @@ impl Test {
             (self.logging, self.reported) = (false, Some(outcome));
             return;
         }
-        if let Some((_, _, lines)) = &mut self.logged
+        if let Some((_, _, lines)) = self.logged.back_mut()
             && self.logging
             && let Some(more) = line.strip_prefix(LOGGED_ON)
         {
@@ -254,7 +254,10 @@ impl Test {
 
     fn log(&mut self, line: &[u8]) {
         if let Some((file, line, text)) = logged(line) {
-            self.logged = Some((file, line, vec![bounded(text)]));
+            if self.logged.len() == GO_MESSAGES_MAX {
+                self.logged.pop_front();
+            }
+            self.logged.push_back((file, line, vec![bounded(text)]));
             self.logging = true;
         }
     }
@@ -288,13 +291,14 @@ impl Test {
     }
 
     fn explain_logged(&self, end: &mut CaseEnd) -> bool {
-        let Some((file, line, lines)) = &self.logged else { return false };
-        (end.file, end.line) = (file.clone(), *line);
-        end.message = joined(lines.iter().map(Vec::as_slice));
-        if end.message.is_empty() {
-            end.message = format!("{file}:{line}");
-            end.message = one_line(end.message.as_bytes());
-        }
+        let of = |(file, line, lines): &(String, u32, Vec<Vec<u8>>)| {
+            let message = joined(lines.iter().map(Vec::as_slice));
+            let message = if message.is_empty() { one_line(format!("{file}:{line}").as_bytes()) } else { message };
+            Logged { message, file: file.clone(), line: *line }
+        };
+        end.earlier = self.logged.iter().map(of).collect();
+        let Some(last) = end.earlier.pop() else { return false };
+        (end.message, end.file, end.line) = (last.message, last.file, last.line);
         true
     }
 }

@@ -44,6 +44,19 @@ pub struct CaseEnd {
     pub wall_us: Option<u64>,
     /// Result of a test that was expected to fail: TAP's `TODO`.
     pub expectation: Option<Expected>,
+    /// Go: the last messages before the one above, oldest first. Its output does not show which of them are errors.
+    pub earlier: Vec<Logged>,
+}
+
+/// A message that a test has logged.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Logged {
+    /// One line that is safe on a terminal.
+    pub message: String,
+    /// File as the framework names it.
+    pub file: String,
+    /// 1-based.
+    pub line: u32,
 }
 
 impl CaseEnd {
@@ -57,6 +70,7 @@ impl CaseEnd {
             output: Vec::new(),
             wall_us: None,
             expectation: None,
+            earlier: Vec::new(),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::runner::with_keeper;
 pub(super) fn case(id: &str, outcome: CaseOutcome, file: &str) -> CaseEnd {
     let (message, output) = (String::new(), Vec::new());
     let (id, file) = (id.to_owned(), file.to_owned());
-    CaseEnd { id, outcome, message, file, line: 0, output, wall_us: None, expectation: None }
+    CaseEnd { id, outcome, message, file, line: 0, output, wall_us: None, expectation: None, earlier: Vec::new() }
 }
 
 /// Returns the results that the keeper received, by the test's id: outcome, message, and contents of its output.

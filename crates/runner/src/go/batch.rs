@@ -10,6 +10,7 @@ use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 use super::coverage;
 use super::flags::TestFlags;
 use super::main_output::{self, BEFORE, SHUFFLED};
+use super::reason::Sources;
 use super::test::{Stage, Test};
 use crate::child::End;
 use crate::limits::{GO_LATE_MAX, NOBODYS_BYTES_MAX, SETTLE_MAX};
@@ -35,6 +36,7 @@ pub(super) struct BatchProcess<'a> {
     tests: &'a mut BTreeMap<String, Test>,
     /// Names of the running tests, as of the last output. Searching all tests for each line would take quadratic time.
     in_flight: BTreeSet<String>,
+    sources: Sources,
     began: Instant,
     /// Number of tests that have ended in this process.
     ended: usize,
@@ -75,6 +77,7 @@ impl<'a> BatchProcess<'a> {
             alone,
             tests,
             in_flight: BTreeSet::new(),
+            sources: Sources::default(),
             began: Instant::now(),
             ended: 0,
             failed: 0,
@@ -176,7 +179,10 @@ impl<'a> BatchProcess<'a> {
         Ok(())
     }
 
-    fn event(&mut self, runner: &mut Runner, event: Event) -> io::Result<()> {
+    fn event(&mut self, runner: &mut Runner, mut event: Event) -> io::Result<()> {
+        if let Event::Ended(end) = &mut event {
+            self.sources.choose_reason(end, &self.program.cwd);
+        }
         match event {
             Event::Started { id } => {
                 (self.finished, self.panicked) = (false, false);

@@ -8,6 +8,7 @@ mod batch;
 mod coverage;
 mod flags;
 mod main_output;
+mod reason;
 mod subtest_logs;
 mod test;
 #[cfg(test)]

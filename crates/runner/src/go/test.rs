@@ -232,6 +232,7 @@ mod tests {
             output: Vec::new(),
             wall_us: Some(20_000),
             expectation: None,
+            earlier: Vec::new(),
         }
     }
 
