@@ -38,6 +38,15 @@ static FIXTURE: LazyLock<Regex> = LazyLock::new(|| pattern(r"@[a-z_.]*fixture.*\
 static CHAIN: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"(?m)^E +(.+)\n(?:E.*\n)*\n(?:.+\n\n)?(?:The above exception was|During handling of the above)")
 });
+/// A line of an exception in a traceback of pytest, or of one within a group.
+static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?m)^E {3}.*|^ {4,}\| [A-Za-z0-9_.]+: .*"));
+/// What the harnesses of Go and Rust add to a test's output: its name, and a backtrace or a note about it.
+static HARNESS: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(concat!(
+        r"(?m)^ *(--- [A-Z]{4}:|=== [A-Z]+) .*\n|^thread '.*'( \([0-9]+\))? panicked",
+        r"|^stack backtrace:\n( +.*\n)*|^note: .*RUST_BACKTRACE.*\n",
+    ))
+});
 
 /// The part of a failure that other failures can share.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,7 +108,8 @@ impl Cause {
                 ..Self::titled(end)
             };
             let parts = [&cause.title].into_iter().chain(&cause.place).chain(&cause.fixture).chain(&cause.chain);
-            let evidence = parts.map(String::as_str).collect::<Vec<_>>().join("\n");
+            let details = Some(details(report, &output)).filter(|details| !details.is_empty());
+            let evidence = parts.chain(&details).map(String::as_str).collect::<Vec<_>>().join("\n");
             return (cause, evidence);
         }
         if let Some(error) = COMPILER.find(&output).filter(|_| report.outcome() == Outcome::Failed) {
@@ -110,6 +120,19 @@ impl Cause {
         let last = output.lines().map(str::trim).rfind(|line| !line.is_empty()).filter(|line| !end.contains(line));
         (Self::titled(last.map_or_else(|| end.clone(), |last| format!("{end}: {last}"))), evidence)
     }
+}
+
+/// Returns the part of an output that tells failures with the same message and place apart.
+fn details(report: &AttemptReport, output: &str) -> String {
+    let file = report.detail.as_ref().map_or("", |detail| &detail.file);
+    if file.ends_with(".go") || file.ends_with(".rs") {
+        // The reason may be in any line: a printed diff, a data race, an earlier error or panic.
+        return HARNESS.replace_all(output, "").trim().to_owned();
+    }
+    // Only its output says why a program has failed. But a fixture prints that for its first test alone.
+    let ran_program = report.message.contains("CalledProcessError") && !attempt::is_error(report);
+    let printed = output.split_once("- Captured ").filter(|_| ran_program).map(|(_, printed)| printed);
+    EXCEPTION.find_iter(output).map(|line| line.as_str()).chain(printed).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns true if the id of the task's cause begins with `id`.

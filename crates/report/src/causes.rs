@@ -138,6 +138,36 @@ mod tests {
     }
 
     #[test]
+    fn all_lines_of_an_exception_split_causes() {
+        for form in ["E       ValueError: 1 error\nE       #\n", "  +-+--- 1 ---\n    | KeyError: #\n"] {
+            let rows = ["no user", "wrong price", "no user"].map(|text| failure("error", 5, &form.replace('#', text)));
+            assert_eq!(counts(&rows), [2, 1], "{form}");
+        }
+    }
+
+    #[test]
+    fn go_and_rust_need_equal_output_but_for_the_harness() {
+        let go = "=== RUN   Test@\n#\n    a.go:5: closed\n--- FAIL: Test@ (0.0@s)\n";
+        let rust = "#\n\nthread 't@' (10@) panicked at a.rs:5:1:\nclosed\nstack backtrace:\n   0: t@\n             at a.rs:@\n";
+        for (file, form) in [("a.go", go), ("a.rs", rust)] {
+            let mut rows = [("1", "no user"), ("2", "wrong price"), ("3", "no user")]
+                .map(|(test, text)| failure("closed", 5, &form.replace('@', test).replace('#', text)));
+            for report in rows.iter_mut().filter_map(|row| row.attempts[0].report.as_mut()) {
+                report.detail.as_mut().expect("made with one").file = file.into();
+            }
+            assert_eq!(counts(&rows), [2, 1], "{file}");
+        }
+    }
+
+    #[test]
+    fn printed_text_counts_only_for_a_failed_program() {
+        let rows =
+            |message| ["a", "b"].map(|text| failure(message, 5, &format!("--- Captured stderr call ---\n{text}")));
+        assert_eq!(counts(&rows("subprocess.CalledProcessError: exit status 1")), [1, 1]);
+        assert_eq!(counts(&rows("ConnectionError")), [2]);
+    }
+
+    #[test]
     fn commands_need_equal_output() {
         assert_eq!(counts(&["a\nfailed", "b\nfailed", "a\nfailed"].map(|output| failure("", 0, output))), [2, 1]);
     }
