@@ -40,7 +40,7 @@ static CHAIN: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// A line of an exception in a traceback of pytest, or of one within a group.
 static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?m)^E {3}.*|^ {4,}\| [A-Za-z0-9_.]+: .*"));
-/// What the harnesses of Go and Rust add to a test's output: its name, and a backtrace or a note about it.
+/// Test names, backtraces and notes about backtraces in the output of Go and Rust.
 static HARNESS: LazyLock<Regex> = LazyLock::new(|| {
     pattern(concat!(
         r"(?m)^ *(--- [A-Z]{4}:|=== [A-Z]+) .*\n|^thread '.*'( \([0-9]+\))? panicked",

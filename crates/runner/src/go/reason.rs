@@ -13,18 +13,18 @@ use crate::limits::GO_SOURCE_BYTES_MAX;
 const ERRORS: [&str; 6] = [".Error(", ".Errorf(", ".Fatal(", ".Fatalf(", "assert.", "require."];
 const LOGS: [&str; 2] = [".Log(", ".Logf("];
 
-/// What a line of the source does, the likeliest reason last.
+/// The kind of call on a line of the source. A later variant is more likely to explain a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Call {
     Log,
-    /// Such as a helper, or a line that cannot be read.
+    /// Another call, such as a helper. Also used if the line cannot be read.
     Unknown,
     Error,
 }
 
 impl Call {
     fn of(line: &str) -> Self {
-        // This one gives the text of an error.
+        // `err.Error()` only returns a text, and fails no test.
         let line = line.replace(".Error()", "");
         let has = |words: &[&str]| words.iter().any(|word| line.contains(word));
         match (has(&ERRORS), has(&LOGS)) {
