@@ -1,6 +1,7 @@
 //! Tests of the replicated state and its scheduler. They are one program, because linking one for each file takes minutes.
 
 mod abandoned;
+mod archived;
 mod circuits;
 mod demands;
 mod foreseen;

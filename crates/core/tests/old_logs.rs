@@ -29,6 +29,7 @@ const LATER: [u128; LOG_ENTRY_FORMAT as usize - 1] = [
     0xe638fa9e48d62f71e1b28b4fb640e481,
     0x58334e26fffe51c52e5fd18180f2b284,
     0x1c5cd98ea85b7947241236a46ac49ba4,
+    0xb2b3eda5302228ee30ddcbf9e1374a6a,
 ];
 
 /// Combines the checksums of the states after each entry.

@@ -17,6 +17,7 @@
 //! | log entry | 9 | 0.1.0 | more leases for large programs; a worker with one slot queues exclusive tasks |
 //! | log entry | 10 | 0.1.0 | the lost tests of a framework are retried together |
 //! | log entry | 11 | 0.1.0 | a skip or an expected failure does not undo an earlier failure |
+//! | log entry | 12 | 0.1.0 | the environment and the programs of an archived run are only in its archive |
 //! | snapshot | 1 | 0.1.0 | first |
 //! | snapshot | 2 | 0.1.0 | has that of the newest log entry in it |
 //! | snapshot | 3 | 0.1.0 | the schedule of backups, and the last backup |
@@ -28,6 +29,7 @@
 //! | snapshot | 9 | 0.1.0 | whether a worker queues exclusive tasks |
 //! | snapshot | 10 | 0.1.0 | follows the log entry |
 //! | snapshot | 11 | 0.1.0 | follows the log entry |
+//! | snapshot | 12 | 0.1.0 | follows the log entry |
 //! | backup | 1 | 0.1.0 | first |
 //! | archive | 1 | 0.1.0 | first |
 //! | spool | 1 | 0.1.0 | first |
@@ -43,7 +45,7 @@ use crate::v1::command::Kind;
 
 /// Version of [`crate::v1::LogEntry`]. Entries are written in the newest version that all members of the cluster can
 /// read.
-pub const LOG_ENTRY_FORMAT: u32 = 11;
+pub const LOG_ENTRY_FORMAT: u32 = 12;
 /// Version of snapshot files.
 pub const SNAPSHOT_FORMAT: u32 = LOG_ENTRY_FORMAT;
 /// Version of backup files.

@@ -18,7 +18,7 @@ use crate::workspace::Plan;
 pub(crate) async fn rerun(context: &Context, args: &RerunArgs) -> CommandResult {
     let mut reader = Reader::open(&context.place).await?;
     let before = resolve::run_id(context, &mut reader, &args.run).await?;
-    let run = reader.get(&before).await?;
+    let run = reader.get_with_environment(&before).await?;
     if run.verdict() == Verdict::Unspecified {
         let attach = context.hints(&before).attach();
         return Err(Failure::usage(format!("run {before} has not ended; follow it first: {attach}")));

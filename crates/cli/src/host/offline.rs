@@ -57,7 +57,7 @@ impl Offline {
     }
 
     pub(crate) fn get(&self, run_id: &str) -> Result<RunSummary, Failure> {
-        query::get_run(&self.state, run_id).map_err(|error| failure(&error))
+        self.resolve(query::get_run(&self.state, run_id))
     }
 
     pub(crate) fn list(&self, request: &ListRunsRequest) -> ListRunsReply {

@@ -102,6 +102,15 @@ impl Reader {
         self.ask(async |client| client.get(run_id).await, |data| data.get(run_id)).await
     }
 
+    /// Same as [`Reader::get`], for callers that need the run's environment.
+    ///
+    /// # Errors
+    /// Also when that is lost.
+    pub(crate) async fn get_with_environment(&mut self, run_id: &str) -> Result<RunSummary, Failure> {
+        let run = self.get(run_id).await?;
+        if run.environment_lost.is_empty() { Ok(run) } else { Err(Failure::incomplete(run.environment_lost)) }
+    }
+
     /// Returns the summary of a run, or `None` if there is no such run.
     ///
     /// # Errors

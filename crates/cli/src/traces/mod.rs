@@ -47,7 +47,7 @@ pub(crate) async fn export(place: &ProjectDir, run_id: &str, verdict: Verdict) {
 
 async fn send_all(place: &ProjectDir, run_id: &str, verdict: Verdict) -> Result<(), Failure> {
     let mut reader = Reader::open(place).await?;
-    let mut run = reader.get(run_id).await?;
+    let mut run = reader.get_with_environment(run_id).await?;
     run.set_verdict(verdict);
     let Some(trace) = run.options.as_ref().and_then(|options| Trace::of(&options.env)) else { return Ok(()) };
     let exporter = Exporter::new().map_err(Failure::incomplete)?;

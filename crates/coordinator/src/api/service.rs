@@ -139,7 +139,7 @@ impl Runs for RunsService {
 
     async fn get(&self, request: Request<GetRunRequest>) -> Reply<RunSummary> {
         let (request, freshness, tenant) = self.fresh(request).await?;
-        api::get_run::call(&self.shared, &request, Sight(tenant.as_ref())).map(|reply| freshness.mark(reply))
+        api::get_run::call(&self.shared, &request, Sight(tenant.as_ref())).await.map(|reply| freshness.mark(reply))
     }
 
     async fn list(&self, request: Request<ListRunsRequest>) -> Reply<ListRunsReply> {

@@ -68,8 +68,14 @@ pub enum ArchiveError {
     },
 }
 
-/// Source of the tasks of archived runs.
+/// Source of the tasks and environments of archived runs.
 pub trait ArchiveReader: Send + Sync {
+    /// Returns the summary of the run as it was when the run ended.
+    ///
+    /// # Errors
+    /// See [`ArchiveError`].
+    fn summary(&self, run: &ArchivedRun) -> Result<RunSummary, ArchiveError>;
+
     /// Returns the tasks of the block that holds task `index`, in index order; empty after the last task.
     ///
     /// # Errors
@@ -95,6 +101,10 @@ pub trait ArchiveReader: Send + Sync {
 pub struct NoArchive;
 
 impl ArchiveReader for NoArchive {
+    fn summary(&self, run: &ArchivedRun) -> Result<RunSummary, ArchiveError> {
+        self.tasks_around(run, 0).map(|_| RunSummary::default())
+    }
+
     fn tasks_around(&self, run: &ArchivedRun, _index: u32) -> Result<Vec<ArchivedTask>, ArchiveError> {
         Err(ArchiveError::Unreadable(format!("run {} is archived, but this node has no archives", run.key)))
     }
@@ -132,14 +142,6 @@ impl DirArchive {
     /// Sets the source of archives that are missing or damaged in the directory.
     pub(crate) fn with_source(self, source: Arc<dyn ArchiveSource>) -> Self {
         Self { source: Some(source), ..self }
-    }
-
-    /// Returns the summary of the run as it was when the run ended. This checks the whole file.
-    ///
-    /// # Errors
-    /// See [`ArchiveError`].
-    pub fn summary(&self, run: &ArchivedRun) -> Result<RunSummary, ArchiveError> {
-        Ok(self.archive(run)?.index.summary.clone().unwrap_or_default())
     }
 
     fn with_tasks(&self, run: &ArchivedRun) -> Result<Arc<Archive>, ArchiveError> {
@@ -183,6 +185,11 @@ impl DirArchive {
 }
 
 impl ArchiveReader for DirArchive {
+    fn summary(&self, run: &ArchivedRun) -> Result<RunSummary, ArchiveError> {
+        let archive = self.archive(run)?;
+        archive.index.summary.clone().ok_or_else(|| archive.damaged("its index has no summary"))
+    }
+
     fn tasks_around(&self, run: &ArchivedRun, index: u32) -> Result<Vec<ArchivedTask>, ArchiveError> {
         let archive = self.with_tasks(run)?;
         match block_with(&archive.index.tasks, u64::from(index)) {

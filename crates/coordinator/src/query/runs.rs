@@ -6,16 +6,26 @@ use muster_proto::Message;
 use muster_proto::limits::PAGE_ROWS_MAX;
 use muster_proto::v1::{ListRunsReply, ListRunsRequest, RunSummary};
 
-use super::{QueryError, brief, run};
+use super::{Answer, QueryError, archived, brief, run};
+use crate::archive::ArchiveError;
 use crate::limits::PAGE_BYTES_MAX;
 use crate::query::rows::PageBudget;
 
-/// Returns the summary of one run, with its options and their environment.
+/// Returns the summary of one run, with its options and their environment. If that was lost with the run's archive,
+/// the summary says so.
 ///
 /// # Errors
-/// [`QueryError::NotFound`] if the run does not exist.
-pub fn get_run(state: &State, run_id: &str) -> Result<RunSummary, QueryError> {
-    Ok(view::run_summary(run(state, run_id)?))
+/// [`QueryError::NotFound`] if the run does not exist; [`ArchiveError::Unreachable`] while its archive is so.
+pub fn get_run(state: &State, run_id: &str) -> Result<Answer<RunSummary>, QueryError> {
+    let run = run(state, run_id)?;
+    let summary = view::run_summary(run);
+    let Some(run) = archived(run).filter(|_| state.archives_environments()) else { return Ok(Answer::Ready(summary)) };
+    Ok(Answer::archived(move |archive| match archive.summary(&run) {
+        // The rest of the state's summary can be newer, as with a joined end.
+        Ok(ended) => Ok(RunSummary { options: ended.options, ..summary }),
+        Err(error @ ArchiveError::Unreachable(_)) => Err(error.into()),
+        Err(error) => Ok(RunSummary { environment_lost: error.to_string(), ..brief(summary) }),
+    }))
 }
 
 /// Returns summaries without environments of the runs for which `shown` returns true, newest first.

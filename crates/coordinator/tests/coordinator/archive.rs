@@ -171,7 +171,8 @@ async fn flipped_archive_bytes_are_detected() {
     std::fs::remove_file(&path).expect("removes");
     let error = client.tasks(request).await.expect_err("gone");
     assert_eq!(error.code(), Some(Code::DataLoss), "{error}");
-    client.get("run-1").await.expect("the summary does not need it");
+    let summary = client.get("run-1").await.expect("the summary does not need it");
+    assert!(summary.environment_lost.contains(&path.display().to_string()), "{summary:?}");
 }
 
 /// A coordinator died between writing an archive and `archive_run`. The next coordinator writes the archive again.

@@ -49,6 +49,19 @@ async fn next_leader_accepts_repeated_requests() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn archived_run_has_its_secrets_and_accepts_repeated_requests() {
+    for key in [Some(new_key()), None] {
+        let host = host(&MemConsensus::new(), key).await;
+        submit(&host).await;
+        let client = host.client().await;
+        client.seal(SealRun { run_id: "r".into(), tasks: 2, partial: false }).await.expect("sealed");
+        host.worker("w", 2, 2).await.work(Box::new(|_| Outcome::Passed), 2).await;
+        host.until("the archive", |state| state.run_by_id("r").is_some_and(|run| run.archived().is_some())).await;
+        submit(&host).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn leader_without_the_key_hands_over() {
     let log = MemConsensus::new();
     let first = host(&log, Some(new_key())).await;

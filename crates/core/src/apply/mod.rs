@@ -72,6 +72,9 @@ impl State {
         self.stored.log_time = self.stored.log_time.advanced(entry.elapsed_us.saturating_add(clock_us));
         let mut context = Context { at, wall_ms: entry.wall_ms, format: entry.format, effects: Vec::new() };
         self.wake(&mut context);
+        if self.migrates_archived(entry.format) {
+            self.migrate_archived();
+        }
         self.stored.format = self.stored.format.max(entry.format);
         let apply = |mut command| {
             format::as_written(entry.format, &mut command);
@@ -84,6 +87,7 @@ impl State {
 
     /// Returns true if the time to apply the entry may depend on the number of tasks, not only on its commands. That is
     /// so with many tasks, if the entry can end runs, lose workers or grant a large program, or if a deadline has passed.
+    /// It is also so for the entry that migrates all archived runs.
     pub fn may_take_long(&self, entry: &LogEntry) -> bool {
         let now = self.stored.log_time.advanced(entry.elapsed_us);
         let is_brief = |command: &Command| match &command.kind {
@@ -91,7 +95,8 @@ impl State {
             kind => matches!(kind, Some(Kind::OpenRun(_) | Kind::AddTasks(_) | Kind::AdvanceTime(_))),
         };
         let is_late = self.index.deadlines.first().is_some_and(|(at, _)| *at <= now);
-        self.index.live_tasks > TASKS_BRIEF_MAX && (is_late || !entry.commands.iter().all(is_brief))
+        self.migrates_archived(entry.format)
+            || (self.index.live_tasks > TASKS_BRIEF_MAX && (is_late || !entry.commands.iter().all(is_brief)))
     }
 
     /// Updates circuits and waiting tasks after the set of usable workers may have changed. No label set may depend
