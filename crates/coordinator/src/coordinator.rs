@@ -121,6 +121,12 @@ impl Coordinator {
         }
     }
 
+    /// Lists this node's blobs in the background. Otherwise the first archive waits for that, and each old run has one.
+    pub fn list_blobs_early(&self) {
+        let store = Arc::clone(&self.shared.blobs.store);
+        tokio::task::spawn_blocking(move || store.build_index());
+    }
+
     /// Returns true if a client watches the run with this key.
     pub fn is_watched(&self, run: u64) -> bool {
         self.shared.signals.is_watched(run)

@@ -75,6 +75,7 @@ impl Host {
         let coordinator = muster_coordinator::start(raft.clone(), config, recovery.clone());
         let coordinator = coordinator.await.map_err(|error| cannot_host(place, &error))?;
         recovery.discard_read();
+        coordinator.list_blobs_early();
         let (listener, socket) = socket::listen(place)?;
         let serving = tokio::spawn(coordinator.serve(UnixListenerStream::new(listener)));
         let worker = match slots {

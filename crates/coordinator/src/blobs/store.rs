@@ -123,6 +123,13 @@ impl BlobStore {
         Arc::new(Self { disk, data, bytes_max, incoming: AtomicU64::new(0), index: Mutex::default() })
     }
 
+    /// Builds the index before its first use. Blocks.
+    pub(crate) fn build_index(&self) {
+        if let Err(error) = self.with_index(|_| ()) {
+            tracing::debug!(%error, "cannot list the blobs; their first use tries again, and reports it");
+        }
+    }
+
     /// Returns how many of these archives, oldest first, must be removed. The remaining archives then leave half of the
     /// space to other blobs. Blocks.
     pub(crate) fn too_many(&self, archives: &[BlobDigest]) -> io::Result<usize> {
