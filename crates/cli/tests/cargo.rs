@@ -190,6 +190,23 @@ fn nextest_config_is_named_as_ignored() {
 }
 
 #[test]
+fn message_is_the_reason_of_the_failure() {
+    let project = Project::new("killers");
+    let tests = "#[test] fn caught() { let _ = std::panic::catch_unwind(|| panic!(\"expected\"));\n\
+                 panic!(\"the reason\") }\n\
+                 #[test] #[should_panic(expected = \"abc\")] fn other() { panic!(\"xyz\") }\n";
+    project.sandbox.write("tests/reasons.rs", tests);
+    for isolate in ["batch", "process"] {
+        project.run(&["--isolate", isolate, "--", "--test", "reasons"]).exits(1).says("│ note: panic did not contain");
+        let ends = project.ends();
+        let (caught, other) = (&ends["killers::reasons caught"], &ends["killers::reasons other"]);
+        assert_eq!((&*caught.message, &*caught.place), ("the reason", "tests/reasons.rs:2"));
+        assert!(other.message.starts_with("panic did not contain") && other.message.contains("abc"), "{other:?}");
+        assert_eq!(other.place, "tests/reasons.rs:3");
+    }
+}
+
+#[test]
 fn crash_that_needs_company_fails() {
     let text = "\
 static BOTH: std::sync::Barrier = std::sync::Barrier::new(2);

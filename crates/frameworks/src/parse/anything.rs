@@ -144,7 +144,7 @@ proptest! {
 
     #[test]
     fn no_input_makes_the_readers_panic(bytes in stream(), inside in ".{0,40}") {
-        panic::first_panic(&bytes);
+        panic::fatal_panic(&bytes);
         let _ = junit::read(&bytes);
         let _ = junit::read(format!("<testsuite><testcase name='a'>{inside}</testcase></testsuite>").as_bytes());
     }

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::lines::Sink;
-use super::panic::first_panic;
+use super::panic::fatal_panic;
 use super::text::{find, id, joined, micros, place, rfind, without_newline};
 use super::{CaseEnd, CaseOutcome, Event, Expected, output};
 
@@ -162,7 +162,7 @@ fn test(event: &str, id: String, said: &JsonEvent) -> Test {
 fn explain(end: &mut CaseEnd, message: String) {
     // "test did not panic as expected at a.rs:8:28"
     let said = rfind(message.as_bytes(), b" at ").and_then(|at| place(&message.as_bytes()[at + 4..]));
-    let panic = first_panic(&end.output);
+    let panic = fatal_panic(&end.output);
     if let Some((file, line)) = panic.as_ref().map(|panic| (panic.file.clone(), panic.line)).or(said) {
         (end.file, end.line) = (file, line);
     }

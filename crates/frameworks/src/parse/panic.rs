@@ -1,5 +1,7 @@
 //! Finds the panic of a Rust test in its captured output, for a message and a place.
 
+use std::collections::BTreeMap;
+
 use super::text::{find, joined, place, rfind, without_newline};
 use crate::limits::CASE_MESSAGE_LINES_MAX;
 
@@ -18,25 +20,25 @@ pub struct Panic {
     pub line: u32,
 }
 
-/// Returns the first panic of any thread in the output.
-pub fn first_panic(output: &[u8]) -> Option<Panic> {
-    let mut lines = output.split_inclusive(|byte| *byte == b'\n').map(without_newline);
-    while let Some(line) = lines.next() {
-        let Some(said) = after_header(line) else { continue };
-        let following = lines.clone();
+/// Returns the first panic that was the last of its thread. A thread that panics again has caught the earlier one, and
+/// later panics of other threads are usually consequences.
+pub fn fatal_panic(output: &[u8]) -> Option<Panic> {
+    let mut lines = output.split_inclusive(|byte| *byte == b'\n').map(without_newline).enumerate();
+    let mut last_of_threads = BTreeMap::new();
+    while let Some((number, line)) = lines.next() {
+        let Some((thread, said)) = header(line) else { continue };
+        let following = lines.clone().map(|(_, line)| line);
         let panic = match said.strip_prefix(b"'") {
             Some(message) => quoted(message, following),
             None => on_own_lines(said, following),
         };
-        if panic.is_some() {
-            return panic;
-        }
+        last_of_threads.extend(panic.map(|panic| (thread, (number, panic))));
     }
-    None
+    last_of_threads.into_values().min_by_key(|(number, _)| *number).map(|(_, panic)| panic)
 }
 
-/// Returns the text after `thread 'NAME' (12345) panicked at `. The number is optional.
-fn after_header(line: &[u8]) -> Option<&[u8]> {
+/// Splits `thread 'NAME' (12345) panicked at ...` into the thread and the text after `at `. The number is optional.
+fn header(line: &[u8]) -> Option<(&[u8], &[u8])> {
     const PANICKED: &[u8] = b" panicked at ";
     let at = find(line, PANICKED)?;
     let mut thread = &line[..at];
@@ -44,16 +46,15 @@ fn after_header(line: &[u8]) -> Option<&[u8]> {
         let digits = &thread[open + 2..thread.len() - 1];
         thread = if digits.iter().all(u8::is_ascii_digit) { &thread[..open] } else { thread };
     }
-    let name = thread.strip_suffix(b"'")?;
-    find(name, b"thread '")?;
-    Some(&line[at + PANICKED.len()..])
+    let begin = find(thread.strip_suffix(b"'")?, b"thread '")?;
+    Some((&line[begin..at], &line[at + PANICKED.len()..]))
 }
 
 /// Parses the form since Rust 1.73: the place, and then the message on separate lines.
 fn on_own_lines<'a>(said: &[u8], following: impl Iterator<Item = &'a [u8]>) -> Option<Panic> {
     let (file, line) = place(said.strip_suffix(b":")?)?;
     let lines: Vec<&[u8]> = following.take(CASE_MESSAGE_LINES_MAX).collect();
-    let after = |line: &&[u8]| AFTER.iter().any(|text| line.starts_with(text)) || after_header(line).is_some();
+    let after = |line: &&[u8]| AFTER.iter().any(|text| line.starts_with(text)) || header(line).is_some();
     // Only the first panic of a process has a fixed text after its message. Without it, other output can follow, so the
     // message ends at a blank line.
     let end = lines.iter().position(after).or_else(|| lines.iter().position(|line| line.is_empty()));
@@ -89,11 +90,20 @@ mod tests {
         let output =
             b"before\nerr\n\nthread 'fails' (8290) panicked at a.rs:2:60:\nbroken \"thing\"\nstack backtrace:\n  \
             0: x\n";
-        assert_eq!(first_panic(output), panic("broken \"thing\"", "a.rs", 2));
+        assert_eq!(fatal_panic(output), panic("broken \"thing\"", "a.rs", 2));
         let output =
             b"\nthread 'my worker' (8298) panicked at a.rs:13:93:\nin worker\nstack backtrace:\n   1: a::thread\n\n\
             thread 'thread' (8296) panicked at a.rs:13:131:\nafter\n";
-        assert_eq!(first_panic(output), panic("in worker", "a.rs", 13));
+        assert_eq!(fatal_panic(output), panic("in worker", "a.rs", 13));
+    }
+
+    #[test]
+    fn caught_panic_is_not_the_reason() {
+        let at = |thread: &str, line: u32| format!("\nthread {thread} panicked at a.rs:{line}:1:\nnumber {line}\n");
+        let caught = at("'t' (1)", 1) + &at("'t' (1)", 2);
+        assert_eq!(fatal_panic(caught.as_bytes()), panic("number 2", "a.rs", 2));
+        let joined = at("'t' (1)", 1) + &at("'<unnamed>' (2)", 2) + &at("'<unnamed>' (3)", 3) + &at("'t' (1)", 4);
+        assert_eq!(fatal_panic(joined.as_bytes()), panic("number 2", "a.rs", 2));
     }
 
     #[test]
@@ -102,19 +112,19 @@ mod tests {
             b"\nthread 'unequal' (8297) panicked at a.rs:3:24:\nassertion `left == right` failed: sums of numbers\n  \
             left: 2\n right: 3\nnote: run with `RUST_BACKTRACE=1` environment variable to display a backtrace\n";
         let message = "assertion `left == right` failed: sums of numbers; left: 2; right: 3";
-        assert_eq!(first_panic(output), panic(message, "a.rs", 3));
+        assert_eq!(fatal_panic(output), panic(message, "a.rs", 3));
         let output = b"thread 'multi' panicked at a.rs:11:22:\none\n\ntwo\n  three\nstack backtrace:\n   0: x\n";
-        assert_eq!(first_panic(output), panic("one; two; three", "a.rs", 11));
+        assert_eq!(fatal_panic(output), panic("one; two; three", "a.rs", 11));
     }
 
     #[test]
     fn the_old_format_is_read_too() {
         let output = b"x\nthread 'it's' panicked at 'it's broken', src/lib.rs:10:5\nnote: run with\n";
-        assert_eq!(first_panic(output), panic("it's broken", "src/lib.rs", 10));
+        assert_eq!(fatal_panic(output), panic("it's broken", "src/lib.rs", 10));
         let output =
             b"thread 'main' panicked at 'assertion failed: `(left == right)`\n  left: `2`,\n right: `3`', a b.rs:4:5\n";
         assert_eq!(
-            first_panic(output),
+            fatal_panic(output),
             panic("assertion failed: `(left == right)`; left: `2`, right: `3`", "a b.rs", 4)
         );
     }
@@ -122,15 +132,15 @@ mod tests {
     #[test]
     fn open_message_ends_at_blank_line() {
         let output = b"thread '<unnamed>' panicked at /x/y.rs:1:2:\nno\n\nprinted later\n";
-        assert_eq!(first_panic(output), panic("no", "/x/y.rs", 1));
-        assert_eq!(first_panic(b"thread 't' (1) panicked at a.rs:10:28:\n\nstack backtrace:\n"), panic("", "a.rs", 10));
-        assert_eq!(first_panic(b"thread 't' panicked at a.rs:10:28:"), panic("", "a.rs", 10));
+        assert_eq!(fatal_panic(output), panic("no", "/x/y.rs", 1));
+        assert_eq!(fatal_panic(b"thread 't' (1) panicked at a.rs:10:28:\n\nstack backtrace:\n"), panic("", "a.rs", 10));
+        assert_eq!(fatal_panic(b"thread 't' panicked at a.rs:10:28:"), panic("", "a.rs", 10));
     }
 
     #[test]
     fn talk_of_panics_is_none() {
         for output in ["nobody panicked at home", "thread 'x' panicked at dawn", "thread 'x' panicked at 'y', z", ""] {
-            assert_eq!(first_panic(output.as_bytes()), None, "{output}");
+            assert_eq!(fatal_panic(output.as_bytes()), None, "{output}");
         }
     }
 }

@@ -110,9 +110,10 @@ fn reason((name, why): (String, String)) -> Event {
     Event::Reason { name, why: before_names(&why).to_owned() }
 }
 
-/// Returns the reason in the report of a single test. It is empty with the standard harness.
+/// Returns the reason in the report of a single test. The standard harness gives one only for `#[should_panic]`.
 pub(super) fn reason_in<'a>(report: &'a str, name: &str) -> &'a str {
-    report.rsplit_once(&format!("\n---- {} ----\n", without_kind(name))).map_or("", |(_, rest)| before_names(rest))
+    let headers = [format!("\n---- {} ----\n", without_kind(name)), format!("\n---- {name} stdout ----\n")];
+    headers.iter().find_map(|header| report.rsplit_once(header)).map_or("", |(_, rest)| before_names(rest))
 }
 
 /// The names of all failed tests follow the last reason.

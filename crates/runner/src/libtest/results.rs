@@ -3,11 +3,16 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
-use muster_frameworks::parse::panic::first_panic;
+use muster_frameworks::parse::panic::fatal_panic;
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
 use crate::child::End;
 use crate::limits::PANIC_SEARCH_BYTES_MAX;
+
+/// Beginning of the line in which the harness gives its own reason for a failure.
+const NOTE: &str = "note: ";
+/// Its reason if a test with `#[should_panic]` has expected another message. The panic itself is no fault then.
+const OTHER_PANIC: &str = "panic did not contain expected string";
 
 /// Returns the result of a failed test, with details from its output.
 pub(super) fn failure(item: &Item, why: &str) -> TestResult {
@@ -20,9 +25,13 @@ pub(super) fn failure(item: &Item, why: &str) -> TestResult {
         output_bytes: bytes_of(item),
         ..Default::default()
     };
-    match printed.iter().find_map(|part| first_panic(part)) {
+    match printed.iter().find_map(|part| fatal_panic(part)) {
         Some(panic) => (result.message, result.file, result.line) = (panic.message, panic.file, panic.line),
         None => result.message = said(why, &printed.concat()),
+    }
+    let why = why.strip_prefix(NOTE).unwrap_or(why);
+    if why.starts_with(OTHER_PANIC) {
+        result.message = said(why, b"");
     }
     result
 }
@@ -46,9 +55,9 @@ fn ends(path: &str) -> io::Result<Vec<Vec<u8>>> {
 /// print it.
 pub(super) fn said(why: &str, printed: &[u8]) -> String {
     let text = String::from_utf8_lossy(printed);
-    let telling = |line: &&str| line.starts_with("Error: ") || line.starts_with("note: ");
+    let telling = |line: &&str| line.starts_with("Error: ") || line.starts_with(NOTE);
     let line = if why.is_empty() { text.lines().find(telling).unwrap_or("failed") } else { why };
-    line.lines().collect::<Vec<_>>().join(" ")
+    line.lines().map(str::trim).collect::<Vec<_>>().join(" ")
 }
 
 pub(super) fn bytes_of(item: &Item) -> u64 {
