@@ -1,5 +1,6 @@
 //! Tests `muster run` on cargo projects.
 
+mod large;
 mod settings;
 
 use std::collections::BTreeMap;

@@ -58,9 +58,13 @@ fn decide(mut request: OpenRun, tenant: Option<Tenant>) -> Decision<OpenRunReply
     }
     let bytes = request.options.as_ref().map_or(0, Message::encoded_len);
     if bytes > RUN_OPTIONS_BYTES_MAX {
+        let runner = request.options.as_ref().and_then(|options| options.runner.as_ref());
+        let cure = match runner.map_or(0, |runner| runner.programs.len()) {
+            0 | 1 => "most of that is the environment: pass on fewer variables".to_owned(),
+            programs => format!("they describe {programs} test programs: divide the packages among several runs"),
+        };
         return Decision::Refuse(Status::invalid_argument(format!(
-            "the options of run {:?} have {bytes} bytes, {RUN_OPTIONS_BYTES_MAX} at most; most of that is the \
-             environment: pass on fewer variables",
+            "the options of run {:?} have {bytes} bytes, {RUN_OPTIONS_BYTES_MAX} at most; {cure}",
             request.run_id
         )));
     }
@@ -80,17 +84,27 @@ fn answer(reply: Reply) -> Option<OpenRunReply> {
 mod tests {
     use super::*;
     use muster_identity::{CertificateRole, Holder, Role};
-    use muster_proto::v1::{EnvVar, RunOptions};
+    use muster_proto::v1::{EnvVar, RunOptions, RunnerSpec, TestProgram};
 
     #[test]
     fn oversized_environment_is_refused() {
         let env = vec![EnvVar { key: "K".into(), value: vec![b'v'; RUN_OPTIONS_BYTES_MAX].into() }];
         let request = |env| OpenRun { options: Some(RunOptions { env, ..Default::default() }), ..Default::default() };
         match decide(request(env), None) {
-            Decision::Refuse(status) => assert!(status.message().contains("1048576 at most"), "{status}"),
+            Decision::Refuse(status) => assert!(status.message().contains("2621440 at most"), "{status}"),
             other => panic!("{other:?}"),
         }
         assert!(matches!(decide(request(Vec::new()), None), Decision::Propose(_)));
+    }
+
+    #[test]
+    fn too_many_programs_are_named_as_the_cause() {
+        let programs = vec![TestProgram { cwd: "/".repeat(1_000), ..Default::default() }; 3_000];
+        let options = RunOptions { runner: Some(RunnerSpec { programs, ..Default::default() }), ..Default::default() };
+        match decide(OpenRun { options: Some(options), ..Default::default() }, None) {
+            Decision::Refuse(status) => assert!(status.message().contains("describe 3000 test programs"), "{status}"),
+            other => panic!("{other:?}"),
+        }
     }
 
     #[test]

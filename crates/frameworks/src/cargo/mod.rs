@@ -15,6 +15,8 @@ pub mod harness_words;
 mod listing;
 mod manifest;
 pub mod needed;
+mod shared_env;
 mod user_runner;
 
 pub use collect::{CargoError, DOC_TESTS, Request, collect};
+pub use shared_env::share_variables;

@@ -13,7 +13,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use muster_frameworks::cargo::{DOC_TESTS, needed};
+use muster_frameworks::cargo::{DOC_TESTS, needed, share_variables};
 use muster_frameworks::go::arguments::Arguments;
 use muster_frameworks::programs::{self, Listing};
 use muster_frameworks::{BATCH_PLUGIN, Framework, described};
@@ -326,6 +326,7 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
         // After a crash, tests that run again alone would take several slots at once.
         selected.runner.iter_mut().for_each(|runner| runner.one_at_a_time = count == 1);
     }
+    selected.runner.iter_mut().for_each(share_variables);
     draft.options().runner = selected.runner.take();
     Ok(selected)
 }
