@@ -122,9 +122,9 @@ impl Coordinator {
     }
 
     /// Lists this node's blobs in the background. Otherwise the first archive waits for that, and each old run has one.
-    pub fn list_blobs_early(&self) {
+    pub fn list_blobs_early(&self) -> JoinHandle<()> {
         let store = Arc::clone(&self.shared.blobs.store);
-        tokio::task::spawn_blocking(move || store.build_index());
+        tokio::task::spawn_blocking(move || store.build_index())
     }
 
     /// Returns true if a client watches the run with this key.

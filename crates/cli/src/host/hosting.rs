@@ -46,6 +46,8 @@ pub(crate) struct Host {
     worker: Option<Worker>,
     /// The snapshot that saves later commands the replay of earlier runs.
     compacting: Option<JoinHandle<()>>,
+    /// It removes incomplete blobs, so it must end before another process gets the lock.
+    listing_blobs: JoinHandle<()>,
     client: OnceCell<Client>,
     /// The lock on the data directory. It is released last.
     _lock: Lock,
@@ -75,7 +77,7 @@ impl Host {
         let coordinator = muster_coordinator::start(raft.clone(), config, recovery.clone());
         let coordinator = coordinator.await.map_err(|error| cannot_host(place, &error))?;
         recovery.discard_read();
-        coordinator.list_blobs_early();
+        let listing_blobs = coordinator.list_blobs_early();
         let (listener, socket) = socket::listen(place)?;
         let serving = tokio::spawn(coordinator.serve(UnixListenerStream::new(listener)));
         let worker = match slots {
@@ -102,6 +104,7 @@ impl Host {
             serving,
             worker,
             compacting,
+            listing_blobs,
             client: OnceCell::new(),
             _lock: lock,
         })
@@ -165,6 +168,9 @@ impl Host {
         // Otherwise a series of short runs would never finish one.
         if let Some(Err(error)) = OptionFuture::from(self.compacting).await {
             tracing::warn!(%error, "the snapshot ended because of a bug");
+        }
+        if let Err(error) = self.listing_blobs.await {
+            tracing::warn!(%error, "listing the blobs ended because of a bug");
         }
         if let Err(error) = self.raft.shutdown().await {
             crate::out::complain(&format!("the log was not closed cleanly: {error}; everything acknowledged is in it"));
