@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures::Stream;
+use muster_proto::run_size;
 use muster_proto::v1::{
     AddTasks, AddTasksReply, CancelRun, CancelRunReply, ChecksumReply, ChecksumRequest, ClusterChange, DrainReply,
     DrainRequest, GetRunRequest, ListRunsReply, ListRunsRequest, ListTasksReply, ListTasksRequest, ListTenantsRequest,
@@ -89,9 +90,10 @@ impl Client {
     /// Opens a run, or returns the existing run if it is the same.
     ///
     /// # Errors
-    /// `AlreadyExists` if the id belongs to a run with another body.
+    /// `AlreadyExists` if the id belongs to a run with another body, `InvalidArgument` if the options are too large.
     pub async fn open(&self, run: OpenRun) -> Result<OpenRunReply, ClientError> {
         let asked = format!("open run {}", run.run_id);
+        run_size::check(&run).map_err(|why| self.call_error(&asked, Status::invalid_argument(why)))?;
         self.done(self.stub.clone().open(run).await, &asked)
     }
 

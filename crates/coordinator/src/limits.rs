@@ -12,9 +12,6 @@ use muster_raft::limits as raft;
 pub const INBOX_EVENTS_MAX: usize = 4_096;
 /// Maximum number of events that the main loop handles before it checks its other sources.
 pub const INBOX_BATCH_EVENTS_MAX: usize = 1_024;
-/// Maximum size of a run's encoded options, most of which are its environment and its test programs. They are sent with
-/// summaries and first leases.
-pub const RUN_OPTIONS_BYTES_MAX: usize = 2_560 << 10;
 /// Maximum number of submissions that are being read or wait for their reply. Further ones are refused and may be
 /// retried.
 pub const SUBMISSIONS_UNDER_WAY_MAX: usize = 1_024;
@@ -280,7 +277,8 @@ const _: () = {
     assert!(INBOX_BATCH_EVENTS_MAX <= INBOX_EVENTS_MAX);
     assert!(SESSION_OUTBOX_MESSAGES_MAX * 4 >= core::SESSION_LEASES_MAX as usize);
     assert!(
-        leader::LEASES_MESSAGE_BYTES_MAX + RUN_OPTIONS_BYTES_MAX + wire::TASK_SPEC_BYTES_MAX < wire::MESSAGE_BYTES_MAX
+        leader::LEASES_MESSAGE_BYTES_MAX + wire::RUN_OPTIONS_BYTES_MAX + wire::TASK_SPEC_BYTES_MAX
+            < wire::MESSAGE_BYTES_MAX
     );
     assert!(PAGE_BYTES_MAX + ROW_BYTES_MAX + wire::TASK_SPEC_BYTES_MAX < wire::MESSAGE_BYTES_MAX);
     assert!(wire::OUTPUT_HEAD_BYTES_MAX + wire::OUTPUT_TAIL_BYTES_MAX < ROW_BYTES_MAX / 4);

@@ -12,6 +12,7 @@ pub mod layout;
 pub mod limits;
 pub mod outcome;
 pub mod resource;
+pub mod run_size;
 pub mod session_end;
 pub mod version;
 pub mod workspace;

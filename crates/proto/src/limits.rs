@@ -4,6 +4,9 @@
 pub const MESSAGE_BYTES_MAX: usize = 4 << 20;
 /// Largest encoded [`crate::v1::AddTasks`] that a client makes.
 pub const ADD_TASKS_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of a run's encoded options, most of which are its environment and its test programs. They are sent with
+/// summaries and first leases.
+pub const RUN_OPTIONS_BYTES_MAX: usize = 2_560 << 10;
 /// Most tasks in one run.
 pub const RUN_TASKS_MAX: u32 = 1_000_000;
 /// Longest run id.

@@ -4,12 +4,11 @@ use muster_core::state::LOCAL_TENANT;
 use muster_core::{Reply, State};
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::{AdvanceTime, OpenRun, OpenRunReply};
-use muster_proto::{Message, encrypted};
+use muster_proto::{encrypted, run_size};
 use tonic::Status;
 
 use super::Decision;
 use crate::auth::tenant::{Sight, Tenant};
-use crate::limits::RUN_OPTIONS_BYTES_MAX;
 use crate::secrets;
 use crate::shared::Shared;
 
@@ -56,19 +55,10 @@ fn decide(mut request: OpenRun, tenant: Option<Tenant>) -> Decision<OpenRunReply
     if let Some(options) = &mut request.options {
         options.tenant = tenant.map_or_else(String::new, |tenant| tenant.name);
     }
-    let bytes = request.options.as_ref().map_or(0, Message::encoded_len);
-    if bytes > RUN_OPTIONS_BYTES_MAX {
-        let runner = request.options.as_ref().and_then(|options| options.runner.as_ref());
-        let cure = match runner.map_or(0, |runner| runner.programs.len()) {
-            0 | 1 => "most of that is the environment: pass on fewer variables".to_owned(),
-            programs => format!("they describe {programs} test programs: divide the packages among several runs"),
-        };
-        return Decision::Refuse(Status::invalid_argument(format!(
-            "the options of run {:?} have {bytes} bytes, {RUN_OPTIONS_BYTES_MAX} at most; {cure}",
-            request.run_id
-        )));
+    match run_size::check(&request) {
+        Ok(()) => Decision::propose(Kind::OpenRun(Box::new(request))),
+        Err(why) => Decision::Refuse(Status::invalid_argument(why)),
     }
-    Decision::propose(Kind::OpenRun(Box::new(request)))
 }
 
 fn answer(reply: Reply) -> Option<OpenRunReply> {
@@ -84,7 +74,8 @@ fn answer(reply: Reply) -> Option<OpenRunReply> {
 mod tests {
     use super::*;
     use muster_identity::{CertificateRole, Holder, Role};
-    use muster_proto::v1::{EnvVar, RunOptions, RunnerSpec, TestProgram};
+    use muster_proto::limits::RUN_OPTIONS_BYTES_MAX;
+    use muster_proto::v1::{EnvVar, RunOptions};
 
     #[test]
     fn oversized_environment_is_refused() {
@@ -95,16 +86,6 @@ mod tests {
             other => panic!("{other:?}"),
         }
         assert!(matches!(decide(request(Vec::new()), None), Decision::Propose(_)));
-    }
-
-    #[test]
-    fn too_many_programs_are_named_as_the_cause() {
-        let programs = vec![TestProgram { cwd: "/".repeat(1_000), ..Default::default() }; 3_000];
-        let options = RunOptions { runner: Some(RunnerSpec { programs, ..Default::default() }), ..Default::default() };
-        match decide(OpenRun { options: Some(options), ..Default::default() }, None) {
-            Decision::Refuse(status) => assert!(status.message().contains("describe 3000 test programs"), "{status}"),
-            other => panic!("{other:?}"),
-        }
     }
 
     #[test]
