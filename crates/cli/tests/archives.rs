@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use crate::support::{Running, Sandbox, until};
 use muster_client::Client;
-use muster_proto::v1::{NodesReply, RunSummary};
+use muster_proto::v1::{ListRunsRequest, NodesReply, RunSummary};
 
 /// Three coordinators and a worker.
 struct Cluster {
@@ -53,8 +53,10 @@ impl Cluster {
         self.ask(at, async |client| client.nodes().await.ok())
     }
 
-    fn run(&self, at: usize, run: &str) -> Option<RunSummary> {
-        self.ask(at, async |client| client.get(run).await.ok())
+    /// Finds a run in the list. Asking for the run itself would make the node fetch its archive, and cache it.
+    fn run(&self, at: usize, id: &str) -> Option<RunSummary> {
+        let listed = self.ask(at, async |client| client.list(ListRunsRequest::default()).await.ok())?;
+        listed.runs.into_iter().find(|run| run.run_id == id)
     }
 
     /// Waits until all coordinators agree on a leader and returns its number.
@@ -124,6 +126,8 @@ fn finished_run_outlives_its_archiver() {
     assert_eq!(listed.lines().count(), 21, "{listed}");
     assert!(listed.contains("what went wrong"), "{listed}");
     assert!(!cluster.blobs(asked).is_empty(), "it has a copy again");
+    let run = cluster.ask(asked, async |client| client.get("r1").await.ok()).expect("its summary");
+    assert!(!run.options.expect("has some").env.is_empty(), "the environment comes from the archive");
 }
 
 #[test]
