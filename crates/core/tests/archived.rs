@@ -1,4 +1,4 @@
-//! What the state keeps of an archived run.
+//! An archived run leaves its environment and programs out of the state, from format 12 on.
 
 use muster_core::State;
 use muster_proto::encrypted;

@@ -35,7 +35,7 @@ fn programs_of_a_large_workspace_get_their_variables() {
 }
 
 #[test]
-fn workspace_above_the_size_of_a_request_is_refused_with_the_cause() {
+fn oversized_workspace_is_refused_with_the_cause() {
     let done = workspace(&[("a", 5), ("b", 5), ("c", 5)]).run(&[]);
     done.exits(2).says("they describe 15 test programs: divide the packages");
 }

@@ -49,7 +49,7 @@ async fn next_leader_accepts_repeated_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn archived_run_has_its_secrets_and_accepts_repeated_requests() {
+async fn archived_run_keeps_secrets_and_idempotence() {
     for key in [Some(new_key()), None] {
         let host = host(&MemConsensus::new(), key).await;
         submit(&host).await;
