@@ -1,5 +1,6 @@
 //! Tests `muster run` on cargo projects.
 
+mod doc_tests;
 mod large;
 mod settings;
 

@@ -33,6 +33,8 @@ pub(crate) const ANSWER_LOOK_EVERY: Duration = Duration::from_millis(20);
 pub const LIST_ANSWER_MAX: Duration = Duration::from_secs(120);
 /// Bytes read of such a list.
 pub const LIST_BYTES_MAX: u64 = 256 << 20;
+/// Size from which a Rust source is not searched for doc tests, but assumed to have some.
+pub(crate) const DOC_SOURCE_BYTES_MAX: u64 = 16 << 20;
 /// Size of the descriptions of test programs above which their runner gets the variables that they have in common.
 pub(crate) const PROGRAMS_PLAIN_BYTES_MAX: usize = 256 << 10;
 /// Maximum time for Go to exit after it is told to stop.

@@ -5,6 +5,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use muster_frameworks::cargo::doc_examples::without_slot_mark;
 use muster_frameworks::config::causes;
 use muster_frameworks::{Framework, ListError, command};
 use muster_proto::v1::{ConfirmFailures, RetryElsewhere, RunOptions, RunnerSpec, TaskSpec};
@@ -210,7 +211,8 @@ pub(crate) fn task_differences(asked: &[TaskSpec], held: &[TaskSpec], complete: 
 
 /// Returns true if two tasks of the same name have the same command, item and group.
 fn is_same(a: &TaskSpec, b: &TaskSpec) -> bool {
-    (&a.command, &a.item, a.group) == (&b.command, &b.item, b.group)
+    let command = |spec: &TaskSpec| spec.command.as_ref().map(without_slot_mark);
+    (&a.item, a.group) == (&b.item, b.group) && (a.command == b.command || command(a) == command(b))
 }
 
 /// Returns true if two tasks have the same time limit, priority and retry rules.

@@ -16,10 +16,12 @@ use super::arguments::Arguments;
 use super::artifacts::{self, Artifacts};
 use super::capture::{self, REAL_RUSTDOC_VARIABLE, RUSTDOC, Start};
 use super::config::{Config, variable_for};
+use super::doc_examples::{has_no_examples, one_slot};
 use super::harness_words::{Words, kept};
 use super::listing::{ListCommand, list_all};
 use super::manifest::{Harness, harness_of};
 use super::user_runner::{Runners, Targets, runner_key};
+use crate::process::side_by_side;
 use crate::programs::{Listing, Test, Whole, program_name, variable, whole_group};
 
 /// End of the name of a task that has the doc tests of a package.
@@ -143,8 +145,14 @@ pub fn collect(request: &Request<'_>, tell: &mut dyn FnMut(&[u8])) -> Result<Lis
     let ours: Vec<&str> = ours.chain(runner_variables.iter().map(String::as_str)).collect();
     let (runners, rustdoc, ours) = (&runners, real_rustdoc.as_str(), ours.as_slice());
     let (isolate, split) = (request.isolate, request.split);
-    let assembly = Assembly { artifacts: &artifacts, runners, rustdoc, ours, isolate, split, dir: request.dir };
+    let limits_jobs = config.get(&["build", "jobs"]).is_some() || cargo_args.iter().any(|word| names_jobs(word));
+    let assembly =
+        Assembly { artifacts: &artifacts, runners, rustdoc, ours, isolate, split, limits_jobs, dir: request.dir };
     Ok(Listing { built, ..assembly.listing(&starts)? })
+}
+
+fn names_jobs(word: &str) -> bool {
+    word.starts_with("-j") || word.starts_with("--jobs")
 }
 
 fn texts(words: &[OsString]) -> Result<Vec<String>, CargoError> {
@@ -267,6 +275,8 @@ struct Assembly<'a> {
     ours: &'a [&'a str],
     isolate: bool,
     split: bool,
+    /// True if the user limits cargo's jobs, usually for lack of memory.
+    limits_jobs: bool,
     /// For files.
     dir: &'a Path,
 }
@@ -290,7 +300,7 @@ impl Assembly<'_> {
         for ((place, asked), names) in places.into_iter().zip(&asked).zip(listed) {
             tests.extend(names.map(|names| (place, (asked, names))));
         }
-        let mut before = Vec::new();
+        let (mut before, mut documented) = (Vec::new(), Vec::new());
         for (place, start) in starts.iter().enumerate() {
             match (tests.remove(&place), names.remove(&place)) {
                 (Some((asked, tests)), Some(name)) => self.program(&mut listing, name, asked, tests),
@@ -299,12 +309,11 @@ impl Assembly<'_> {
                     listing.wholes.push(Whole { name, command });
                     before.push(listing.programs.len());
                 }
-                (_, None) => {
-                    listing.wholes.push(self.doc_tests(start));
-                    before.push(listing.programs.len());
-                }
+                (_, None) => documented.push(start),
             }
         }
+        listing.wholes.extend(self.all_doc_tests(&documented));
+        before.resize(listing.wholes.len(), listing.programs.len());
         listing.in_order = Some(before).filter(|_| !self.isolate && !self.split);
         Ok(listing)
     }
@@ -344,6 +353,20 @@ impl Assembly<'_> {
             env: start.added(self.ours).map(|(key, value)| EnvVar { key: bytes(key), value: bytes(value) }).collect(),
             list: None,
         }
+    }
+
+    /// Returns the documentation tests of these packages. Those without examples come last, and need one slot each.
+    fn all_doc_tests(&self, starts: &[&Start]) -> Vec<Whole> {
+        if starts.len() < 2 || self.isolate || self.split || self.limits_jobs {
+            return starts.iter().map(|start| self.doc_tests(start)).collect();
+        }
+        let (mut alone, mut last) = (Vec::new(), Vec::new());
+        for (start, has_none) in starts.iter().zip(side_by_side(starts, |start| has_no_examples(start))) {
+            let mut whole = self.doc_tests(start);
+            whole.command.env.extend(has_none.then(one_slot));
+            if has_none { last.push(whole) } else { alone.push(whole) }
+        }
+        [alone, last].concat()
     }
 
     /// Returns the documentation tests of a package, which rustdoc builds and runs by itself. Options that make rustdoc
@@ -406,7 +429,7 @@ mod tests {
 
     fn assembly<'a>(artifacts: &'a Artifacts, runners: &'a Runners) -> Assembly<'a> {
         let (isolate, split, dir) = (false, false, Path::new("/nowhere"));
-        Assembly { artifacts, runners, rustdoc: RUSTDOC, ours: &OURS, isolate, split, dir }
+        Assembly { artifacts, runners, rustdoc: RUSTDOC, ours: &OURS, isolate, split, limits_jobs: false, dir }
     }
 
     fn artifacts(programs: &[&str]) -> Artifacts {

@@ -11,6 +11,7 @@ pub mod capture;
 pub mod collect;
 mod config;
 pub mod detect;
+pub mod doc_examples;
 pub mod harness_words;
 mod listing;
 mod manifest;

@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStrExt;
 
 use bytes::Bytes;
+use muster_frameworks::cargo::doc_examples::needs_one_slot;
 use muster_proto::v1::{Start, Stop, StopCause, keeper_event, keeper_request};
 
 use super::attempt::not_started;
@@ -22,7 +23,7 @@ impl Keeper {
             keeper_request::Kind::Start(mut start) => {
                 self.runners.has_work(&start);
                 self.runners.interrupted.resume(&mut start);
-                if self.runs_one_at_a_time(&start) {
+                if self.runs_one_at_a_time(&start) && !needs_one_slot(&start.env) {
                     start.slots = u32::try_from(self.slots.len()).unwrap_or(u32::MAX);
                 }
                 // A program takes long, and a crash is most likely the test's own. So those tests run alone first.
