@@ -388,7 +388,8 @@ fn hanging_test_is_stopped_alone() {
         "f_fails",
         "never",
     ];
-    project.run(&words).exits(1).says("7 selected = 5 passed + 1 failed + 1 timed_out");
+    let done = project.run(&words);
+    done.exits(1).says("7 selected = 5 passed + 1 failed + 1 timed_out").says("to see it, use --isolate process");
     let ends = project.ends();
     assert_eq!(ends["killers::killers m_never_ends"].outcomes, ["timed_out"]);
     assert_eq!(ends["killers::killers f_fails"].outcomes, ["failed"]);

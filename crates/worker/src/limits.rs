@@ -156,6 +156,8 @@ pub(crate) const TEMPLATE_FINISH_MS_MAX: u64 = 300_000;
 pub(crate) const RUNNER_DEATHS_IDLE_MAX: u32 = 3;
 /// Maximum size of the stored properties of a test, keys and values together.
 pub(crate) const RUNNER_PROPERTIES_BYTES_MAX: usize = 16 << 10;
+/// Maximum size of the text of Rust's test harness that the keeper reads to explain a failure.
+pub(crate) const HARNESS_TEXT_BYTES_MAX: u64 = 1 << 20;
 /// Maximum size of runner output outside of a test's capture that is copied into the test's output.
 pub(crate) const RUNNER_PRINTED_BYTES_MAX: u64 = 64 << 20;
 /// Longest path of a unix socket that every system accepts.

@@ -46,3 +46,11 @@ fn examples_and_limited_jobs_run_alone() {
         project.run(words).exits(0).says("3 selected = 3 passed");
     }
 }
+
+#[test]
+fn failed_doc_test_has_its_name_and_place() {
+    let project = workspace(&[("a", &format!("{EXAMPLE}{}", EXAMPLE.replace("true", "false").replace("f()", "g()")))]);
+    project.run(&[]).exits(1);
+    let end = &project.ends()["a doc-tests"];
+    assert_eq!((&*end.message, &*end.place), ("crates/a/src/lib.rs - g (line 5)", "crates/a/src/lib.rs:5"));
+}

@@ -13,6 +13,7 @@ mod go_text;
 mod go_writes;
 pub mod junit;
 mod libtest_json;
+pub mod libtest_text;
 mod lines;
 pub mod panic;
 mod tap;

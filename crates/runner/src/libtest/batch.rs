@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use muster_frameworks::parse::libtest_text::{behind_mark, past_capture};
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 use rustix::event::{PollFd, PollFlags, poll};
 
@@ -164,7 +165,7 @@ impl<'a> BatchProcess<'a> {
         if self.alone || !self.flight.is_parallel() {
             return Ok(Vec::new());
         }
-        Ok(sections::past_capture(&runner.printed.last_since(since.printed_bytes)?))
+        Ok(past_capture(&runner.printed.last_since(since.printed_bytes)?))
     }
 
     fn process_ended(mut self, runner: &mut Runner, end: End, from: u64) -> io::Result<Over> {
@@ -342,7 +343,7 @@ impl<'a> BatchProcess<'a> {
 fn add_all_past_capture(item: &Item, printed: impl Read) -> io::Result<()> {
     let (mut part, mut bytes) = (printed.take(PAST_CAPTURE_SHOWN_BYTES_MAX), Vec::new());
     part.read_to_end(&mut bytes)?;
-    let past = sections::past_capture(&bytes);
+    let past = past_capture(&bytes);
     let cut = if part.limit() == 0 && !holds(&bytes, "\n\nsuccesses:\n") { "[the rest is left out]\n" } else { "" };
     if past.is_empty() { Ok(()) } else { add_output(item, &[PAST_CAPTURE_OF_ALL, &past, cut.as_bytes()].concat()) }
 }
@@ -366,12 +367,6 @@ pub(super) fn wait(runner: &Runner, process: &Process, log: &Log) -> io::Result<
     Ok(fds[0].revents().contains(PollFlags::IN))
 }
 
-/// Returns the position at which a test's output begins: after the harness's last report that the test runs.
-fn behind_mark(printed: &[u8], name: &str) -> Option<usize> {
-    let marks = [format!("test {name} ... "), format!("test {name} - should panic ... ")];
-    marks.iter().filter_map(|mark| Some(last(printed, mark.as_bytes())? + mark.len())).max()
-}
-
 /// Returns true if the last line is the harness's report that no test has failed.
 fn ends_well(printed: &[u8]) -> bool {
     printed
@@ -382,9 +377,5 @@ fn ends_well(printed: &[u8]) -> bool {
 }
 
 fn holds(bytes: &[u8], text: &str) -> bool {
-    last(bytes, text.as_bytes()).is_some()
-}
-
-fn last(bytes: &[u8], part: &[u8]) -> Option<usize> {
-    bytes.windows(part.len()).rposition(|window| window == part)
+    bytes.windows(text.len()).rev().any(|window| window == text.as_bytes())
 }

@@ -126,43 +126,6 @@ pub(super) fn split_uncaptured<'a>(from: impl Read, tests: &[(&'a str, &'a Path)
     }
 }
 
-/// Returns the output that bypassed the capture while several tests ran: everything except the harness's own lines.
-pub(super) fn past_capture(printed: &[u8]) -> Vec<u8> {
-    let (mut kept, mut before) = (Vec::new(), &b"-"[..]);
-    for line in printed.split_inclusive(|byte| *byte == b'\n') {
-        let text = line.trim_ascii();
-        if before.is_empty() && matches!(text, FAILURES | SUCCESSES) {
-            // All tests are over here, and the following output was captured.
-            break;
-        }
-        before = text;
-        let says_how = |line: &[u8]| {
-            let behind = find(line, b" ... ").map(|at| &line[at + 5..]);
-            let words: [&[u8]; 3] = [b"ok", b"FAILED", b"ignored"];
-            behind.is_some_and(|behind| words.iter().any(|word| behind.starts_with(word)))
-        };
-        let is_frame = (text.starts_with(b"running ") && (text.ends_with(b" test") || text.ends_with(b" tests")))
-            || text.ends_with(b"`--logfile` is deprecated")
-            || (text.starts_with(b"test ") && text.ends_with(b" has been running for over 60 seconds"));
-        // Output without a line end is followed by the harness's next report in the same line.
-        match find(line, b"test ").filter(|at| says_how(&line[*at..])) {
-            Some(0) => {}
-            Some(at) => kept.extend_from_slice(&[&line[..at], b"\n"].concat()),
-            None if is_frame || (text.is_empty() && kept.is_empty()) => {}
-            None => kept.extend_from_slice(line),
-        }
-    }
-    kept.truncate(kept.trim_ascii_end().len());
-    if !kept.is_empty() {
-        kept.push(b'\n');
-    }
-    kept
-}
-
-fn find(bytes: &[u8], part: &[u8]) -> Option<usize> {
-    bytes.windows(part.len()).position(|window| window == part)
-}
-
 /// Parses `test NAME ... `. Returns the name if it is one of these tests, and the text after it.
 fn begun<'a, 'b>(line: &'b [u8], tests: &BTreeMap<&'a str, &Path>) -> Option<(Option<&'a str>, &'b [u8])> {
     let line = line.strip_prefix(b"test ")?;
@@ -303,14 +266,5 @@ test result: FAILED. 2 passed; 2 failed;
         assert_eq!(std::fs::read_to_string(a).expect("shown").trim_end(), "hello\nfailures:");
         let failure = std::fs::read_to_string(b).expect("it failed");
         assert!(failure.starts_with("\nthread 'b'"), "what children printed is nobody's here: {failure}");
-    }
-
-    #[test]
-    fn harness_lines_are_not_test_output() {
-        let printed = "warning: `--logfile` is deprecated\n\nrunning 3 tests\none\ntest a ... ok\ntwotest b::c ... FAILED\n\
-            test d ... ignored, no moon\ntest of mine ... begins\n\n";
-        assert_eq!(past_capture(printed.as_bytes()), b"one\ntwo\ntest of mine ... begins\n");
-        assert_eq!(past_capture(b"\ntest a ... ok\n"), b"");
-        assert_eq!(past_capture(b"of a child\n\nfailures:\n\n---- b stdout ----\nsaid by b\n"), b"of a child\n");
     }
 }

@@ -190,6 +190,11 @@ impl Attempt {
         self.start.task.unwrap_or_default().run
     }
 
+    /// Returns the name of the task.
+    pub(crate) fn name(&self) -> &str {
+        &self.start.name
+    }
+
     pub(crate) fn cause(&self) -> StopCause {
         self.cause
     }

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
 use std::io;
 
+use muster_frameworks::cargo::DOC_TESTS;
 use muster_proto::v1::{KeeperStarted, Outcome, Start, StopCause, keeper_event};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::Signal;
 
 use super::attempt::{Attempt, Due, spawn_failed};
+use super::doc_tests;
 use super::failure_causes::FailureCauses;
 use super::launch::Launched;
 use super::link::Link;
@@ -282,6 +284,10 @@ impl Keeper {
             let output = slot.scratch.finish(&attempt.output_path, reusable);
             let mut exited = attempt.exited(output);
             self.circumstances.look(&mut exited);
+            let context = self.contexts.get(&attempt.run()).and_then(Option::as_ref);
+            if attempt.name().ends_with(DOC_TESTS) && context.is_some_and(|context| context.told().runner.is_some()) {
+                doc_tests::explain(&mut exited, &attempt.output_path);
+            }
             self.ended.push(exited);
         }
         self.collect_runners(now)?;

@@ -8,6 +8,7 @@
 //! [`crate::session::keeper_client`] starts it as the hidden subcommand `muster keeper`, with a socket as standard input.
 
 mod attempt;
+mod doc_tests;
 mod failure_causes;
 mod launch;
 mod link;

@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use muster_frameworks::parse::libtest_text::of_unfinished;
+use muster_frameworks::programs::of_item;
 use muster_frameworks::runner_protocol::{Expectation as TestExpectation, Outcome as TestOutcome, TestResult};
 use muster_proto::limits::MESSAGE_TEXT_BYTES_MAX;
 use muster_proto::v1::{Expectation, KeeperExited, KeyValue, Outcome, StopCause, TestDetail};
@@ -13,10 +15,14 @@ use super::super::complain;
 use super::super::state::{Keeper, Now};
 use super::process::{Current, Runner, Template};
 use super::templates::printed_to;
-use crate::limits::{RUNNER_PRINTED_BYTES_MAX, RUNNER_PROPERTIES_BYTES_MAX};
+use crate::limits::{HARNESS_TEXT_BYTES_MAX, RUNNER_PRINTED_BYTES_MAX, RUNNER_PROPERTIES_BYTES_MAX};
 use crate::system::clock;
 use crate::system::signals;
 use muster_proto::v1::keeper_event;
+
+/// Output of a Rust test that was stopped in a shared process.
+const CAPTURE_LOST: &[u8] =
+    b"[the test harness loses what a stopped test has printed; to see it, use --isolate process]\n";
 
 impl Keeper {
     /// Returns the record of a test that its runner has reported a result for.
@@ -111,7 +117,8 @@ impl Keeper {
         let in_test = !in_flight.is_empty() && !process.is_forsaken() && process.cause() != StopCause::Fenced;
         for current in in_flight.into_iter().filter(|_| !process.is_forsaken()) {
             let innocent = if alone { None } else { innocent(process, &current) };
-            let mut exited = crashed(process, &runner, current);
+            let is_libtest = self.program(&current.start).is_some_and(|program| program.dialect == "libtest");
+            let mut exited = crashed(process, &runner, current, is_libtest);
             if let Some(suspect) = innocent {
                 exited.set_reported(Outcome::Preempted);
                 exited.suspect = suspect;
@@ -200,7 +207,7 @@ fn how_it_died(code: i32, signal: u32, core_dumped: bool) -> String {
 }
 
 /// Returns the record of a test that crashed its process or was stopped.
-fn crashed(process: &Attempt, runner: &Runner, current: Current) -> KeeperExited {
+fn crashed(process: &Attempt, runner: &Runner, current: Current, is_libtest: bool) -> KeeperExited {
     let mut exited = KeeperExited {
         token: current.start.token,
         task: current.start.task,
@@ -215,11 +222,24 @@ fn crashed(process: &Attempt, runner: &Runner, current: Current) -> KeeperExited
         exited.message = how_it_died(exited.exit_code, exited.signal, exited.core_dumped);
     }
     let mut output = Output::of(&exited);
-    output.add(&runner.stdio_path, runner.stdio_told_bytes, RUNNER_PRINTED_BYTES_MAX);
+    if is_libtest && exited.cause() == StopCause::Timeout && runner.printed_bytes() <= HARNESS_TEXT_BYTES_MAX {
+        output.error = add_stopped_rust_test(&output.path, runner, of_item(&current.start.item).1).is_err();
+    } else {
+        output.add(&runner.stdio_path, runner.stdio_told_bytes, RUNNER_PRINTED_BYTES_MAX);
+    }
     output.add(&with_suffix(&runner.stdio_path, ".out"), 0, RUNNER_PRINTED_BYTES_MAX);
     output.add(&with_suffix(&runner.stdio_path, ".err"), 0, RUNNER_PRINTED_BYTES_MAX);
     output.tell(&mut exited);
     exited
+}
+
+/// Adds what the test `name` may have printed to its output at `path`, without the lines of Rust's test harness.
+fn add_stopped_rust_test(path: &Path, runner: &Runner, name: &str) -> io::Result<()> {
+    let mut printed = Vec::new();
+    copy(&runner.stdio_path, runner.stdio_told_bytes, HARNESS_TEXT_BYTES_MAX, &mut printed)?;
+    let (own, mut target) = (of_unfinished(&printed, name), printed_to(path)?);
+    let has_none = own.is_empty() && target.metadata()?.len() == 0;
+    target.write_all(if has_none { CAPTURE_LOST } else { &own })
 }
 
 /// The output of a test, which can be extended.
@@ -250,7 +270,7 @@ impl Output {
     }
 }
 
-fn copy(from: &Path, at: u64, bytes_max: u64, target: &mut File) -> io::Result<()> {
+fn copy(from: &Path, at: u64, bytes_max: u64, target: &mut impl Write) -> io::Result<()> {
     let mut from = match File::open(from) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => opened?,

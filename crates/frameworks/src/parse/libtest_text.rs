@@ -1,0 +1,128 @@
+//! Reads what Rust's test harness prints for people, where muster has no log of it.
+
+use super::text::{find, one_line, place, rfind, without_newline};
+
+const FAILURES: &[u8] = b"failures:";
+const SUCCESSES: &[u8] = b"successes:";
+/// Failed doc tests that a message names.
+const DOC_TESTS_NAMED: usize = 3;
+
+/// Summary of the failed doc tests of a package.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DocFailure {
+    /// Message in one line.
+    pub message: String,
+    /// File of the first failed test.
+    pub file: String,
+    /// 1-based line of that test.
+    pub line: u32,
+}
+
+/// Returns the failed tests in the output of `rustdoc --test`. It has a list of them for each harness that it ran.
+pub fn doc_failure(printed: &[u8]) -> Option<DocFailure> {
+    let (mut failed, mut list) = (Vec::new(), None);
+    for line in printed.split_inclusive(|byte| *byte == b'\n').map(without_newline) {
+        if line == FAILURES {
+            list = Some(Vec::new());
+        } else if line.starts_with(b"test result: ") {
+            failed.extend(list.take().unwrap_or_default());
+        } else if let Some(list) = &mut list {
+            list.extend(line.strip_prefix(b"    ").and_then(|name| Some((name, place_of_doc_test(name)?))));
+        }
+    }
+    let (_, (file, line)) = failed.first()?.clone();
+    let names: Vec<&[u8]> = failed.iter().take(DOC_TESTS_NAMED).map(|(name, _)| *name).collect();
+    let mut message = names.join(&b", "[..]);
+    if failed.len() > names.len() {
+        message.extend(format!(" and {} more", failed.len() - names.len()).bytes());
+    }
+    Some(DocFailure { message: one_line(&message), file, line })
+}
+
+/// Parses `FILE - ITEM (line N)`. A crate's own tests have no item.
+fn place_of_doc_test(name: &[u8]) -> Option<(String, u32)> {
+    let line = &name[rfind(name, b"(line ")? + "(line ".len()..];
+    place(&[&name[..find(name, b" - ")?], b":", &line[..find(line, b")")?]].concat())
+}
+
+/// Returns the output that may belong to the test `name`, which had not ended.
+pub fn of_unfinished(printed: &[u8], name: &str) -> Vec<u8> {
+    match behind_mark(printed, name) {
+        Some(behind) => printed[behind..].to_vec(),
+        None => past_capture(printed),
+    }
+}
+
+/// Returns the position at which a test's output begins: after the harness's last report that the test runs.
+pub fn behind_mark(printed: &[u8], name: &str) -> Option<usize> {
+    let marks = [format!("test {name} ... "), format!("test {name} - should panic ... ")];
+    marks.iter().filter_map(|mark| Some(rfind(printed, mark.as_bytes())? + mark.len())).max()
+}
+
+/// Returns the output that bypassed the capture while several tests ran: everything except the harness's own lines.
+pub fn past_capture(printed: &[u8]) -> Vec<u8> {
+    let (mut kept, mut before) = (Vec::new(), &b"-"[..]);
+    for line in printed.split_inclusive(|byte| *byte == b'\n') {
+        let text = line.trim_ascii();
+        if before.is_empty() && matches!(text, FAILURES | SUCCESSES) {
+            // All tests are over here, and the following output was captured.
+            break;
+        }
+        before = text;
+        let says_how = |line: &[u8]| {
+            let behind = find(line, b" ... ").map(|at| &line[at + 5..]);
+            let words: [&[u8]; 3] = [b"ok", b"FAILED", b"ignored"];
+            behind.is_some_and(|behind| words.iter().any(|word| behind.starts_with(word)))
+        };
+        let is_frame = (text.starts_with(b"running ") && (text.ends_with(b" test") || text.ends_with(b" tests")))
+            || text.ends_with(b"`--logfile` is deprecated")
+            || (text.starts_with(b"test ") && text.ends_with(b" has been running for over 60 seconds"));
+        // Output without a line end is followed by the harness's next report in the same line.
+        match find(line, b"test ").filter(|at| says_how(&line[*at..])) {
+            Some(0) => {}
+            Some(at) => kept.extend_from_slice(&[&line[..at], b"\n"].concat()),
+            None if is_frame || (text.is_empty() && kept.is_empty()) => {}
+            None => kept.extend_from_slice(line),
+        }
+    }
+    kept.truncate(kept.trim_ascii_end().len());
+    if !kept.is_empty() {
+        kept.push(b'\n');
+    }
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn doc_failures_of_all_harnesses_are_named() {
+        let printed = "failures:\n\n---- a.rs - f (line 5) stdout ----\n    quoted.rs - g (line 1)\n\nfailures:\n    \
+            a.rs - f (line 5)\n    a.rs - (line 9)\n\ntest result: FAILED.\n\nrunning 2 tests\nfailures:\n    \
+            b.rs - A<T>::g (line 1)\n    b.rs - h (line 2)\n\ntest result: FAILED.\n";
+        let message = "a.rs - f (line 5), a.rs - (line 9), b.rs - A<T>::g (line 1) and 1 more".to_owned();
+        assert_eq!(doc_failure(printed.as_bytes()), Some(DocFailure { message, file: "a.rs".into(), line: 5 }));
+    }
+
+    #[test]
+    fn other_errors_are_no_doc_failures() {
+        assert_eq!(doc_failure(b"error: cannot find macro\n    a.rs - f (line 5)\n"), None);
+        assert_eq!(doc_failure(b"failures:\n    tests::a\n\ntest result: FAILED.\n"), None);
+    }
+
+    #[test]
+    fn unfinished_test_gets_no_harness_lines() {
+        assert_eq!(of_unfinished(b"running 2 tests\ntest a ... ok\ntest b ... child\n", "b"), b"child\n");
+        assert_eq!(of_unfinished(b"running 2 tests\nchild\ntest a ... ok\n", "b"), b"child\n");
+    }
+
+    #[test]
+    fn harness_lines_are_not_test_output() {
+        let printed = "warning: `--logfile` is deprecated\n\nrunning 3 tests\none\ntest a ... ok\ntwotest b::c ... FAILED\n\
+            test d ... ignored, no moon\ntest of mine ... begins\n\n";
+        assert_eq!(past_capture(printed.as_bytes()), b"one\ntwo\ntest of mine ... begins\n");
+        assert_eq!(past_capture(b"\ntest a ... ok\n"), b"");
+        assert_eq!(past_capture(b"of a child\n\nfailures:\n\n---- b stdout ----\nsaid by b\n"), b"of a child\n");
+    }
+}
