@@ -62,7 +62,7 @@ pub fn behind_mark(printed: &[u8], name: &str) -> Option<usize> {
 /// Returns the output that bypassed the capture while several tests ran: everything except the harness's own lines.
 pub fn past_capture(printed: &[u8]) -> Vec<u8> {
     let (mut kept, mut before) = (Vec::new(), &b"-"[..]);
-    for line in printed.split_inclusive(|byte| *byte == b'\n') {
+    for line in without_cut_reports(printed).split_inclusive(|byte| *byte == b'\n') {
         let text = line.trim_ascii();
         if before.is_empty() && matches!(text, FAILURES | SUCCESSES) {
             // All tests are over here, and the following output was captured.
@@ -92,6 +92,14 @@ pub fn past_capture(printed: &[u8]) -> Vec<u8> {
     kept
 }
 
+/// The harness writes a test's name and its verdict separately. So `printed` may begin or end between them.
+fn without_cut_reports(printed: &[u8]) -> &[u8] {
+    let printed =
+        [&b"ok\n"[..], b"FAILED\n"].iter().find_map(|verdict| printed.strip_prefix(*verdict)).unwrap_or(printed);
+    let last = rfind(printed, b"\n").map_or(0, |at| at + 1);
+    if printed[last..].starts_with(b"test ") && printed.ends_with(b" ... ") { &printed[..last] } else { printed }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -115,6 +123,12 @@ mod tests {
     fn unfinished_test_gets_no_harness_lines() {
         assert_eq!(of_unfinished(b"running 2 tests\ntest a ... ok\ntest b ... child\n", "b"), b"child\n");
         assert_eq!(of_unfinished(b"running 2 tests\nchild\ntest a ... ok\n", "b"), b"child\n");
+    }
+
+    #[test]
+    fn halves_of_reports_are_not_test_output() {
+        assert_eq!(past_capture(b"FAILED\ntest a ... ok\ntest b ... "), b"");
+        assert_eq!(past_capture(b"ok\nthe child says\nok\ntest b ... "), b"the child says\nok\n");
     }
 
     #[test]
