@@ -3,6 +3,7 @@
 
 mod json;
 mod linking;
+mod notes;
 mod output;
 mod settings;
 mod sizes;

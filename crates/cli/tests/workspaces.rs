@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::nodes::Nodes;
-use crate::support::{Done, Running, Sandbox, until};
+use crate::support::{Done, Running, Sandbox, go_has_artifacts, until};
 
 /// A cluster, and a project whose directory does not belong to any worker.
 struct Rig {
@@ -327,6 +327,11 @@ fn go_programs_are_sent_with_files() {
     run("run --run-id c -- ./store -coverprofile=c.log").exits(0).says("updated 1 file from the workers: c.log");
     assert!(rig.sandbox.read("project/c.log").starts_with("mode: set\nexample.org/sent/store/store.go:3."));
     run("attach c").exits(0);
+    if go_has_artifacts() {
+        let test = "func TestShot(t *testing.T) { os.WriteFile(t.ArtifactDir()+\"/shot\", nil, 0o666) }";
+        rig.write("shots/a_test.go", &format!("package a\nimport (\"os\"; \"testing\")\n{test}\n"));
+        run("run -- -artifacts ./shots").exits(0).says("updated 1 file from the workers: _artifacts/");
+    }
     run("run -- -coverprofile=../c.log").exits(2).says("-coverprofile needs a path in the project");
 }
 

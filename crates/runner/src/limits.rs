@@ -51,6 +51,8 @@ pub(crate) const LIBTEST_NAMES_BYTES_MAX: usize = 512 << 10;
 pub(crate) const GO_LATE_MAX: Duration = Duration::from_secs(60);
 /// Size of the beginning of a Go file in which the lines that log messages are looked up.
 pub(crate) const GO_SOURCE_BYTES_MAX: u64 = 16 << 20;
+/// Size of the attributes that the result of a Go test keeps. The keeper has room for these and the package's coverage.
+pub(crate) const ATTRIBUTES_BYTES_MAX: usize = 8 << 10;
 /// Maximum number of failed subtests that a message names.
 pub(crate) const SUBTESTS_NAMED_MAX: usize = 5;
 /// Maximum size of the messages of subtests that are held back for one Go test. Later ones are shown with any result.

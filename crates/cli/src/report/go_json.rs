@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use muster_frameworks::parse::{CaseOutcome, Event, Format, Reader};
+use muster_frameworks::parse::{CaseOutcome, Event, Format, GoNote, Reader};
 use muster_proto::v1::{AttemptReport, TaskResult, TaskRow};
 use serde::Serialize;
 
@@ -25,6 +25,12 @@ struct Line<'a> {
     output: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     elapsed: Option<f64>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    key: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    value: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    path: &'a str,
 }
 
 #[derive(Default)]
@@ -129,6 +135,7 @@ impl<W: Write> GoJson<W> {
             }
             Event::Output { id, bytes } => {
                 let test = id.filter(|id| self.open.contains(id)).unwrap_or_else(|| self.test.clone());
+                GoNote::of(&bytes, &test).map_or(Ok(()), |note| self.note(&test, note))?;
                 self.print(&test, &String::from_utf8_lossy(&bytes))
             }
             _ => Ok(()),
@@ -155,6 +162,13 @@ impl<W: Write> GoJson<W> {
     fn act(&mut self, action: &str, test: &str, elapsed_us: Option<u64>) -> io::Result<()> {
         let elapsed = elapsed_us.map(|us| (us / 1_000) as f64 / 1e3);
         self.write(Line { action, test, elapsed, ..Line::default() })
+    }
+
+    fn note(&mut self, test: &str, note: GoNote<'_>) -> io::Result<()> {
+        self.write(match note {
+            GoNote::Attribute { key, value } => Line { action: "attr", test, key, value, ..Line::default() },
+            GoNote::Artifacts(path) => Line { action: "artifacts", test, path, ..Line::default() },
+        })
     }
 
     fn print(&mut self, test: &str, output: &str) -> io::Result<()> {

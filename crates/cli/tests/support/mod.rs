@@ -232,3 +232,9 @@ impl Done {
         self
     }
 }
+
+/// Returns true if the Go in `PATH` has `-artifacts`. CI runs the tests with one that has it, and with one that does not.
+pub(crate) fn go_has_artifacts() -> bool {
+    let help = Command::new("go").args(["help", "testflag"]).output().expect("go runs");
+    String::from_utf8_lossy(&help.stdout).contains("-artifacts")
+}

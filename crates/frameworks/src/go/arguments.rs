@@ -31,6 +31,8 @@ pub struct Arguments {
     pub(super) dir: Option<String>,
     /// Value of `-outputdir`.
     pub output_dir: Option<String>,
+    /// True if tests keep their files: `-artifacts`.
+    pub(super) artifacts: bool,
     /// True if the output of all tests is shown, also of those that pass: `-v`.
     pub verbose: bool,
     /// True for `-json`, which is not among [`Self::flags`].
@@ -46,7 +48,7 @@ pub struct Arguments {
 const BUILDS: &str = "muster runs what it builds; to build only, use go test";
 const SEEDS: &str = "muster runs the seeds of fuzz tests; to find new ones, use go test";
 /// Flags that muster sets itself or cannot accept, and why.
-const REFUSED: [Refused; 14] = [
+const REFUSED: [Refused; 13] = [
     ("-c", BUILDS),
     ("-o", BUILDS),
     ("-n", BUILDS),
@@ -59,13 +61,13 @@ const REFUSED: [Refused; 14] = [
     ("-fuzzworker", SEEDS),
     ("-gocoverdir", "go test sets it itself; to change it for the programs, use -args -test.gocoverdir=DIR"),
     ("-testlogfile", "go test sets it itself to cache results, and muster runs every test"),
-    ("-artifacts", "muster does not collect files that tests leave; use go test"),
     ("-h", "for the options of go test, run go help test"),
 ];
 /// Flags that make programs write files on the machine where they run, beside the profile of coverage.
 const WRITES: [&str; 5] = ["cpuprofile", "memprofile", "blockprofile", "mutexprofile", "trace"];
 /// Flags that do not take the next argument as their value.
-const WITHOUT_VALUE: [&str; 18] = [
+const WITHOUT_VALUE: [&str; 19] = [
+    "artifacts",
     "json",
     "a",
     "benchmem",
@@ -227,6 +229,7 @@ impl Arguments {
                 return Err("-count=0 runs no test; go vet ./... builds and checks them".to_owned());
             }
             "coverprofile" => self.profile = value.filter(|path| !path.is_empty()),
+            "artifacts" => self.artifacts = is_on(value.as_deref()),
             "outputdir" => self.output_dir = value,
             _ => {}
         }
@@ -245,11 +248,21 @@ impl Arguments {
         Some(self.dir_in(cwd).join(self.output_dir.as_deref().unwrap_or_default()).join(self.profile.as_ref()?))
     }
 
+    /// Returns the directory that `-artifacts` fills, if `go test` is started in `cwd`.
+    pub fn artifacts_in(&self, cwd: &Path) -> Option<PathBuf> {
+        let parent = || self.dir_in(cwd).join(self.output_dir.as_deref().unwrap_or_default());
+        self.artifacts.then(|| parent().join("_artifacts"))
+    }
+
     /// Refuses flags that cannot be obeyed if the tests run on other machines.
     ///
     /// # Errors
     /// Returns a message that names the flag.
     pub fn refuse_on_cluster(&self) -> Result<(), String> {
+        if self.artifacts && self.output_dir.is_some() {
+            // Go does not create that directory, and a worker's copy of the project may lack it.
+            return Err("on a cluster, -artifacts cannot be used with -outputdir: leave out -outputdir".to_owned());
+        }
         match self.writes.first() {
             Some(flag) => Err(format!(
                 "-{flag} cannot be used on a cluster, where the workers would write the file: run without --cluster"
@@ -348,6 +361,7 @@ mod tests {
         assert_eq!((read.verbose, read.at_once, read.profile.as_deref()), (true, Some(1), Some("c.out")));
         assert_eq!(read.refuse_on_cluster(), Ok(()));
         assert!(super::tests::read("-trace t.out").expect("fine").refuse_on_cluster().is_err());
+        assert!(super::tests::read("-artifacts -outputdir out").expect("fine").refuse_on_cluster().is_err());
         assert!(!super::tests::read("-v=false").expect("fine").verbose);
     }
 

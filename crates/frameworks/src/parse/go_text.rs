@@ -113,7 +113,7 @@ impl GoText {
             Frame::Run(id) if id.contains('/') => self.tests.has_parent(id),
             Frame::Run(_) => !self.tests.is_running_beside(self.reported()),
             Frame::Pause(id) | Frame::Continue(id) => self.tests.is_open(id),
-            Frame::Name(id) => id.is_empty() || is_benchmark(id) || self.tests.is_open(id),
+            Frame::Name(id) | Frame::Note(id) => id.is_empty() || is_benchmark(id) || self.tests.is_open(id),
             Frame::Report(report) => report.indent > 0 || is_benchmark(&report.id) || self.tests.is_open(&report.id),
             Frame::Final => !self.tests.is_open_beside(self.reported()),
         }
@@ -158,7 +158,7 @@ impl GoText {
     fn is_credible(&mut self, frame: &Frame) -> bool {
         match frame {
             Frame::Run(id) => self.tests.has_parent(id) || !self.tests.is_any_running(),
-            Frame::Pause(id) | Frame::Continue(id) | Frame::Name(id) => self.tests.is_open(id),
+            Frame::Pause(id) | Frame::Continue(id) | Frame::Name(id) | Frame::Note(id) => self.tests.is_open(id),
             Frame::Report(report) => report.indent == 0 && report.wall_us.is_some() && self.tests.is_open(&report.id),
             Frame::Final => false,
         }
@@ -192,6 +192,10 @@ impl GoText {
             }
             // This line only names the test of the following output.
             Frame::Name(id) => self.name(&id),
+            Frame::Note(id) => {
+                self.name(&id);
+                self.output(line, events);
+            }
             Frame::Final | Frame::Report(_) => self.output(line, events),
         }
     }
@@ -259,7 +263,9 @@ fn goes_on(id: &str, frame: &Frame) -> bool {
     let is_inside = |name: &str| name.strip_prefix(id).is_some_and(|rest| rest.starts_with('/'));
     match frame {
         Frame::Run(name) => is_inside(name),
-        Frame::Pause(name) | Frame::Continue(name) | Frame::Name(name) => name == id || is_inside(name),
+        Frame::Pause(name) | Frame::Continue(name) | Frame::Name(name) | Frame::Note(name) => {
+            name == id || is_inside(name)
+        }
         Frame::Report(report) => report.indent == 0 && (report.id == id || is_inside(&report.id)),
         Frame::Final => false,
     }

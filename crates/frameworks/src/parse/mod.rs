@@ -8,6 +8,7 @@
 
 #[cfg(test)]
 mod anything;
+mod go_note;
 mod go_tests;
 mod go_text;
 mod go_writes;
@@ -21,6 +22,7 @@ mod test2json;
 mod text;
 
 use crate::limits::{JSON_LINE_BYTES_MAX, TEXT_LINE_BYTES_MAX};
+pub use go_note::GoNote;
 pub use go_tests::is_go_log;
 pub use go_writes::GoWrites;
 use lines::{LineReader, Lines};

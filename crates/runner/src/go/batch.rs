@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
-use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format, GoWrites};
+use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format, GoNote, GoWrites};
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::coverage;
@@ -205,8 +205,11 @@ impl<'a> BatchProcess<'a> {
                 self.in_flight.insert(id);
             }
             Event::Output { id: Some(id), bytes } => {
-                let test = self.tests.get_mut(top(&id)).filter(|_| self.asked.verbose || !is_frame(&bytes, &id));
-                test.into_iter().for_each(|test| test.output(&id, &bytes));
+                let Some(test) = self.tests.get_mut(top(&id)) else { return Ok(()) };
+                let note = GoNote::of(&bytes, &id).inspect(|note| test.attributes.add(&id, *note));
+                if self.asked.verbose || (note.is_none() && !is_frame(&bytes, &id)) {
+                    test.output(&id, &bytes);
+                }
             }
             Event::Output { id: None, bytes } => self.nobodys(&bytes),
             Event::Ended(end) if top(&end.id) == end.id => return self.test_ended(runner, end),
@@ -326,7 +329,7 @@ impl<'a> BatchProcess<'a> {
     /// Adds the coverage of all tests to the last result of a package.
     fn with_coverage(&self, mut result: TestResult) -> TestResult {
         let told = coverage::told_in(&self.nobodys).filter(|_| !self.alone);
-        result.properties.extend(told.map(|told| ("coverage".to_owned(), told)));
+        result.properties.extend(told.map(|told| (coverage::PROPERTY.to_owned(), told)));
         result
     }
 

@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 
+/// Property with the coverage of a package, which the result of its last test has.
+pub(super) const PROPERTY: &str = "coverage";
+
 /// Adds the profile `own` of a process to that of the run, if it exists, and removes it. Skips its first line with the
 /// mode, which is the same in both.
 pub(super) fn add(own: &Path, all: &Path) -> io::Result<()> {

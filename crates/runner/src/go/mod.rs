@@ -4,6 +4,7 @@
 //! With `-test.v` the program reports events on its output. [`batch`] is one process of the program, [`test`] is one
 //! test, and [`flags`] reads the arguments that `go test` gave the program.
 
+mod attributes;
 mod batch;
 mod coverage;
 mod flags;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use muster_frameworks::parse::{CaseEnd, CaseOutcome};
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
+use super::attributes::Attributes;
 use super::subtest_logs::SubtestLogs;
 use crate::limits::{BEGIN_HOLD_MAX, SUBTESTS_NAMED_MAX};
 use crate::outputs::Held;
@@ -44,6 +45,7 @@ pub(super) struct Test {
     /// True if a round has passed. A skipped one does not undo that.
     has_passed: bool,
     pub(super) held: Held,
+    pub(super) attributes: Attributes,
     subtest_logs: SubtestLogs,
     /// Names of failed subtests without failed subtests of their own.
     failed: Vec<String>,
@@ -65,6 +67,7 @@ impl Test {
             rounds_us: 0,
             has_passed: false,
             held: Held::default(),
+            attributes: Attributes::default(),
             subtest_logs: SubtestLogs::default(),
             failed: Vec::new(),
             failed_more: 0,
@@ -204,7 +207,13 @@ impl Test {
     fn result(&self, outcome: Outcome) -> TestResult {
         let running = if self.is_running() { self.since.elapsed() } else { Duration::ZERO };
         let wall_us = u64::try_from((self.ran + running).as_micros()).ok();
-        TestResult { token: self.item.token, outcome, wall_us, ..TestResult::default() }
+        TestResult {
+            token: self.item.token,
+            outcome,
+            wall_us,
+            properties: self.attributes.properties(),
+            ..TestResult::default()
+        }
     }
 }
 

@@ -70,6 +70,12 @@ impl Invocation {
         arguments.profile_in(cwd).as_deref().map(without_dots)
     }
 
+    /// Returns the directory that Go's `-artifacts` fills.
+    fn artifacts(&self, cwd: &Path) -> Option<PathBuf> {
+        let arguments = (self.framework == Framework::Go.name()).then(|| Arguments::read(&self.words).ok())??;
+        arguments.artifacts_in(cwd).as_deref().map(without_dots)
+    }
+
     /// Returns the words for [`RunnerSpec::argv`]. The worker replaces them with its own runner.
     fn to_argv(&self) -> Vec<Bytes> {
         let how = match self {
@@ -299,6 +305,7 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
             "on a cluster, -coverprofile needs a path in the project, and --workspace snapshot",
         ));
     }
+    let artifacts = asked.artifacts(&cwd).filter(|_| draft.copies_files());
     let at_once = go::at_once_on_cluster(place, &asked);
     if matches!(draft.goal, Goal::Run { named: false, .. }) {
         draft.connect();
@@ -315,8 +322,11 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
     };
     // Each worker appends to its copy of the profile.
     selected.needed.extend(profile.clone());
-    let writes =
-        [rewrites.map(|option| (option, place.root.clone())), profile.map(|path| ("-coverprofile".into(), path))];
+    let writes = [
+        rewrites.map(|option| (option, place.root.clone())),
+        profile.map(|path| ("-coverprofile".into(), path)),
+        artifacts.map(|path| ("-artifacts".into(), path)),
+    ];
     for (option, path) in writes.into_iter().flatten() {
         selected.runner.iter_mut().for_each(|runner| runner.writes.push(option.clone()));
         selected.written.push(path);

@@ -15,6 +15,8 @@ pub(super) enum Frame {
     Continue(String),
     /// `=== NAME  TestX` and similar: the following output belongs to this test, or to no test if the name is empty.
     Name(String),
+    /// `=== ATTR  TestX key value` or `=== ARTIFACTS TestX dir`.
+    Note(String),
     /// `--- PASS: TestX (0.00s)`.
     Report(Report),
     /// `PASS` or `FAIL`: there are no more tests.
@@ -60,10 +62,9 @@ impl Frame {
             (b"CONT", Some(name)) => Some(Self::Continue(name)),
             (b"NAME" | b"FUZZ", Some(name)) => Some(Self::Name(name)),
             (b"CONT" | b"NAME", None) if name.is_empty() => Some(Self::Name(String::new())),
-            // The name is followed by data that muster does not use.
             (b"ATTR" | b"ARTIFACTS", _) => {
                 let name = name.split(u8::is_ascii_whitespace).next().unwrap_or_default();
-                is_name(name).then(|| Self::Name(id(name)))
+                is_name(name).then(|| Self::Note(id(name)))
             }
             _ => None,
         }
@@ -110,7 +111,7 @@ mod tests {
         assert_eq!(Frame::of(b"=== PAUSE TestX/a\r\n"), Some(Frame::Pause(name())));
         assert_eq!(Frame::of(b"=== CONT  TestX/a"), Some(Frame::Continue(name())));
         assert_eq!(Frame::of(b"=== NAME  TestX/a\n"), Some(Frame::Name(name())));
-        assert_eq!(Frame::of(b"=== ATTR  TestX/a key value\n"), Some(Frame::Name(name())));
+        assert_eq!(Frame::of(b"=== ATTR  TestX/a key value\n"), Some(Frame::Note(name())));
         assert_eq!(Frame::of(b"=== NAME  \n"), Some(Frame::Name(String::new())));
         let report = Report { indent: 2, outcome: Some(CaseOutcome::Failed), id: name(), wall_us: Some(120_000) };
         assert_eq!(Frame::of(b"        --- FAIL: TestX/a (0.12s)\n"), Some(Frame::Report(report)));
