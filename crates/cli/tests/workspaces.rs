@@ -242,10 +242,8 @@ fn ignored_files_are_sent_or_named() {
     rig.run("run").exits(0).says("1 selected = 1 passed");
 }
 
-#[test]
-fn cargo_programs_get_fitting_workers() {
-    let rig = Rig::new(1, 0);
-    let _other = rig.nodes.worker(&rig.sandbox, "w0", "--slots 2 --label arch=other");
+/// Writes a package whose tests need files of the build. Returns the command that runs them on the cluster.
+fn cargo_package(rig: &Rig) -> Command {
     rig.write("Cargo.toml", "[package]\nname = \"sent\"\nversion = \"0.1.0\"\nedition = \"2021\"\n[workspace]\n");
     rig.write(".gitignore", "/target\n");
     rig.write("src/main.rs", "fn main() { println!(\"started\"); }\n");
@@ -276,11 +274,29 @@ fn cargo_programs_get_fitting_workers() {
         command.envs(rustup.filter(|path| path.exists()).map(|path| ("RUSTUP_HOME", path)));
     }
     command.current_dir(rig.project()).env("CARGO_NET_OFFLINE", "true");
-    let run = rig.sandbox.start_command("run", command);
+    command
+}
+
+#[test]
+fn cargo_programs_get_fitting_workers() {
+    let rig = Rig::new(1, 0);
+    let _other = rig.nodes.worker(&rig.sandbox, "w0", "--slots 2 --label arch=other");
+    let run = rig.sandbox.start_command("run", cargo_package(&rig));
     let needs = format!("worker w0: needs arch={}, has arch=other", std::env::consts::ARCH);
     run.until_stdout(|text| text.contains("no connected worker can ever run") && text.contains(&needs));
     let _fitting = rig.nodes.worker(&rig.sandbox, "w1", "--slots 2");
     run.wait().exits(0).says("4 selected = 4 passed").says("workspace: ");
+}
+
+/// Rust 1.100 gives each crate its own directory, and nightly keeps a library's metadata in a file of its own.
+#[test]
+fn files_of_newer_cargo_are_sent() {
+    let rig = Rig::new(1, 1);
+    let mut command = cargo_package(&rig);
+    command.env("RUSTC_BOOTSTRAP", "1").env("CARGO_UNSTABLE_BUILD_DIR_NEW_LAYOUT", "true");
+    command.env("CARGO_UNSTABLE_NO_EMBED_METADATA", "true").env("CARGO_UNSTABLE_EMBED_METADATA", "false");
+    rig.sandbox.start_command("run", command).wait().exits(0).says("4 selected = 4 passed");
+    assert!(!rig.project().join("target/debug/deps").exists(), "cargo has used the old layout");
 }
 
 #[test]

@@ -99,21 +99,20 @@ pub(crate) fn without_dots(path: &Path) -> PathBuf {
     plain
 }
 
-/// Returns the directories of files outside the project. None of these directories contains another. They come from one
-/// build, so one directory usually has them all. Workspaces have few trees, and Go has a directory for each package.
+/// Returns the directories of files outside the project. None of them contains another. Files share one where they can:
+/// a workspace has few trees, but Go and cargo have a directory for each package.
 fn roots_outside(root: &Path, extra: &[PathBuf]) -> Vec<PathBuf> {
-    let mut roots: Vec<PathBuf> = Vec::new();
-    let outside = extra.iter().filter(|path| !path.starts_with(root));
-    let mut parents: Vec<&Path> = outside.filter_map(|path| path.parent()).collect();
-    parents.sort();
-    let has_all = |dir: &&Path| parents.iter().all(|parent| parent.starts_with(dir));
-    let common = parents.first().and_then(|first| first.ancestors().find(has_all));
-    if let Some(common) = common.filter(|common| !root.starts_with(common)) {
-        return vec![common.to_owned()];
+    // By the first directory that is not on the way to the project.
+    let mut branches: BTreeMap<&Path, &Path> = BTreeMap::new();
+    for parent in extra.iter().filter(|path| !path.starts_with(root)).filter_map(|path| path.parent()) {
+        let branch = parent.ancestors().take_while(|dir| !root.starts_with(dir)).last().unwrap_or(parent);
+        let common = branches.entry(branch).or_insert(parent);
+        *common = common.ancestors().find(|dir| parent.starts_with(dir)).unwrap_or(branch);
     }
-    for parent in parents {
-        if !roots.iter().any(|root| parent.starts_with(root)) {
-            roots.push(parent.to_owned());
+    let mut roots: Vec<PathBuf> = Vec::new();
+    for common in branches.into_values() {
+        if !roots.iter().any(|root| common.starts_with(root)) {
+            roots.push(common.to_owned());
         }
     }
     roots
@@ -245,6 +244,8 @@ mod tests {
         assert_eq!(roots_outside(Path::new("/home/p"), &extra), [Path::new("/state/go/7")]);
         let apart = ["/home/a/x", "/home/b/x"].map(PathBuf::from);
         assert_eq!(roots_outside(Path::new("/home/p"), &apart), ["/home/a", "/home/b"].map(Path::new));
+        let two = ["/home/build/a/out/t", "/home/target/bin", "/home/build/b/out/t"].map(PathBuf::from);
+        assert_eq!(roots_outside(Path::new("/home/p"), &two), ["/home/build", "/home/target"].map(Path::new));
     }
 
     #[test]

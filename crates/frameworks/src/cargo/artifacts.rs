@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+/// File extension of the metadata of a library. The library also contains it, except with nightly Rust.
+pub(super) const METADATA_END: &str = ".rmeta";
 /// File extensions of libraries that other crates are compiled with.
-const LIBRARY_ENDS: [&str; 2] = [".rlib", ".so"];
+const LIBRARY_ENDS: [&str; 3] = [".rlib", ".so", METADATA_END];
 
 /// One test program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,7 +129,8 @@ mod tests {
         assert_eq!(built(&line.replace("\"test\":true", "\"test\":false")).as_deref(), Some("/t/test_buf-1"));
         assert_eq!(built("running 3 tests"), None);
         let library = line.replace(r#"["/t/test_buf-1"]"#, r#"["/t/libbytes-1.rlib","/t/libbytes-1.rmeta"]"#);
-        assert_eq!((libraries(&library), libraries(line).len()), (vec!["/t/libbytes-1.rlib".to_owned()], 0));
+        assert_eq!(libraries(&library), ["/t/libbytes-1.rlib", "/t/libbytes-1.rmeta"]);
+        assert!(libraries(line).is_empty());
         let shared = library.replace(".rmeta", ".so");
         assert_eq!(loadable(&shared.replace(r#"["test"]"#, r#"["cdylib","rlib"]"#)), ["/t/libbytes-1.so"]);
         assert!(loadable(&shared.replace(r#"["test"]"#, r#"["proc-macro"]"#)).is_empty());

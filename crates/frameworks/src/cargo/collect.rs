@@ -13,7 +13,7 @@ use muster_proto::Bytes;
 use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 
 use super::arguments::Arguments;
-use super::artifacts::{self, Artifacts};
+use super::artifacts::{self, Artifacts, METADATA_END};
 use super::capture::{self, REAL_RUSTDOC_VARIABLE, RUSTDOC, Start};
 use super::config::{Config, variable_for};
 use super::doc_examples::{has_no_examples, one_slot};
@@ -137,9 +137,7 @@ pub fn collect(request: &Request<'_>, tell: &mut dyn FnMut(&[u8])) -> Result<Lis
     command.envs(runner_variables.iter().map(|variable| (variable, &runner)));
     let Built { artifacts, mut built, libraries } = run(command, tell)?;
     let starts = capture::noted(&notes).map_err(io_error)?;
-    if starts.iter().any(|start| start.program.is_none()) {
-        built.extend(libraries);
-    }
+    built.extend(needed_by_rustdoc(&starts, libraries));
     all_captured(&starts, &artifacts)?;
     let ours = OURS.into_iter().chain(request.colour.then_some(COLOUR_VARIABLE));
     let ours: Vec<&str> = ours.chain(runner_variables.iter().map(String::as_str)).collect();
@@ -149,6 +147,14 @@ pub fn collect(request: &Request<'_>, tell: &mut dyn FnMut(&[u8])) -> Result<Lis
     let assembly =
         Assembly { artifacts: &artifacts, runners, rustdoc, ours, isolate, split, limits_jobs, dir: request.dir };
     Ok(Listing { built, ..assembly.listing(&starts)? })
+}
+
+/// Returns the libraries that doc tests are compiled with, and their metadata if cargo passes that separately.
+fn needed_by_rustdoc(starts: &[Start], mut libraries: Vec<PathBuf>) -> Vec<PathBuf> {
+    let words = || starts.iter().filter(|start| start.program.is_none()).flat_map(|start| &start.args);
+    let (has_doc_tests, reads_metadata) = (words().next().is_some(), words().any(|word| word.ends_with(METADATA_END)));
+    libraries.retain(|path| has_doc_tests && (reads_metadata || !path.to_string_lossy().ends_with(METADATA_END)));
+    libraries
 }
 
 fn names_jobs(word: &str) -> bool {

@@ -20,9 +20,7 @@ const PLACEHOLDER: &str = ".keep";
 /// # Errors
 /// Names the directory or file that cannot be read or written.
 pub fn files<'a>(built: &[PathBuf], env: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> io::Result<Vec<PathBuf>> {
-    // Tests are built in TARGET/PROFILE/deps.
-    let programs = built.iter().filter_map(|path| path.parent()).filter(|dir| dir.ends_with("deps"));
-    let profiles: BTreeSet<&Path> = programs.filter_map(Path::parent).collect();
+    let profiles: BTreeSet<&Path> = built.iter().filter_map(|path| profile_of(path)).collect();
     let is_made = |dir: &PathBuf| profiles.iter().any(|profile| dir.starts_with(profile.join("build"))) && dir.is_dir();
     let (mut outputs, mut searched) = (BTreeSet::new(), BTreeSet::new());
     for (key, value) in env {
@@ -47,6 +45,16 @@ pub fn files<'a>(built: &[PathBuf], env: impl Iterator<Item = (&'a [u8], &'a [u8
         files.push(placeholder(&scratch)?);
     }
     Ok(files)
+}
+
+/// Returns the directory `TARGET/PROFILE` of a test program or a library.
+fn profile_of(built: &Path) -> Option<&Path> {
+    let dir = built.parent()?;
+    if dir.ends_with("deps") || dir.ends_with("examples") {
+        return dir.parent();
+    }
+    // From Rust 1.100 on, it is in `TARGET/PROFILE/build/PACKAGE/HASH/out`.
+    dir.ancestors().nth(3).filter(|build| dir.ends_with("out") && build.ends_with("build"))?.parent()
 }
 
 fn files_in(dir: &Path, depth_max: Option<usize>) -> io::Result<Vec<PathBuf>> {
@@ -80,6 +88,14 @@ fn placeholder(dir: &Path) -> io::Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn profile_is_found_in_each_layout() {
+        for built in ["deps/t-1", "examples/e-1", "build/deps/1/out/t-1"] {
+            assert_eq!(profile_of(&Path::new("/t/debug").join(built)), Some(Path::new("/t/debug")), "{built}");
+        }
+        assert_eq!(profile_of(Path::new("/build/shop/target/debug/shop")), None);
+    }
 
     #[test]
     fn only_what_tests_can_use_is_needed() {
