@@ -6,7 +6,11 @@ use muster_proto::Message;
 use muster_proto::limits::{TASK_ITEM_BYTES_MAX, TASK_SPEC_BYTES_MAX, WHOLE_GROUP_MIN};
 use muster_proto::v1::{CommandSpec, KeyValue, TaskSpec, TestProgram};
 
+use crate::cargo::DOC_TESTS;
 use crate::naming::{Names, bounded, printable};
+
+/// Advice for doc tests with too long a command. From Rust 1.100 on, it names a directory for each dependency.
+const NO_DOC_TESTS: &str = ": leave out the doc tests with -- --tests, or set doctest = false in that package";
 
 /// Programs, tests and commands that were found.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -48,7 +52,7 @@ pub struct Whole {
 
 /// Error for a test or command that is too large for a task.
 #[derive(Debug, thiserror::Error)]
-#[error("the task of test {name} has {bytes} bytes, {max} at most")]
+#[error("the task of test {name} has {bytes} bytes, {max} at most{}", if .name.ends_with(DOC_TESTS) { NO_DOC_TESTS } else { "" })]
 pub struct TooLarge {
     name: String,
     bytes: usize,
@@ -199,6 +203,13 @@ mod tests {
     fn test_with_too_long_name_is_refused() {
         let test = Test { program: 0, name: "x".repeat(TASK_ITEM_BYTES_MAX), group: 0 };
         assert!(tasks(&Listing { tests: vec![test], ..Listing::default() }).is_err());
+    }
+
+    #[test]
+    fn too_large_doc_tests_get_advice() {
+        let command = CommandSpec { argv: vec![vec![b'x'; TASK_SPEC_BYTES_MAX].into()], ..CommandSpec::default() };
+        let listing = Listing { wholes: vec![Whole { name: "a doc-tests".into(), command }], ..Listing::default() };
+        assert!(tasks(&listing).expect_err("too large").to_string().contains("doctest = false"));
     }
 
     #[test]
