@@ -1,4 +1,4 @@
-//! Finds the panic of a Rust test in its captured output, for a message and a place.
+//! Finds the panic or the error of a Rust test in its captured output, for a message and a place.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,9 @@ use crate::limits::CASE_MESSAGE_LINES_MAX;
 /// Lines that the standard library prints after a message.
 const AFTER: [&[u8]; 4] =
     [b"stack backtrace:", b"note: run with `RUST_BACKTRACE", b"note: Some details are omitted", b"note: panic did not"];
+
+/// Lines that `anyhow` and `eyre` print after an error and its causes.
+const AFTER_ERROR: [&[u8]; 4] = [b"Stack backtrace:", b"Location:", b"Backtrace omitted", b"test result: "];
 
 /// Message and place of a panic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +38,14 @@ pub fn fatal_panic(output: &[u8]) -> Option<Panic> {
         last_of_threads.extend(panic.map(|panic| (thread, (number, panic))));
     }
     last_of_threads.into_values().min_by_key(|(number, _)| *number).map(|(_, panic)| panic)
+}
+
+/// Returns the error that a test has returned, with its causes. The harness prints it after all output of the test.
+pub fn returned_error(output: &[u8]) -> Option<String> {
+    const ERROR: &[u8] = b"\nError: ";
+    let at = rfind(output, ERROR).map(|at| at + 1).or_else(|| output.starts_with(&ERROR[1..]).then_some(0))?;
+    let lines = output[at..].split(|byte| *byte == b'\n');
+    Some(joined(lines.take_while(|line| !AFTER_ERROR.iter().any(|text| line.starts_with(text)))))
 }
 
 /// Splits `thread 'NAME' (12345) panicked at ...` into the thread and the text after `at `. The number is optional.
@@ -115,6 +126,21 @@ mod tests {
         assert_eq!(fatal_panic(output), panic(message, "a.rs", 3));
         let output = b"thread 'multi' panicked at a.rs:11:22:\none\n\ntwo\n  three\nstack backtrace:\n   0: x\n";
         assert_eq!(fatal_panic(output), panic("one; two; three", "a.rs", 11));
+    }
+
+    #[test]
+    fn message_has_no_colours() {
+        let output = b"thread 't' panicked at a.rs:3:1:\nunequal:\n\x1b[31m<  a: \x1b[1;48;5;52m1,\x1b[0m\n\x1b[32m>  a: 2\x1b[0m\n";
+        assert_eq!(fatal_panic(output), panic("unequal: < a: 1, > a: 2", "a.rs", 3));
+    }
+
+    #[test]
+    fn returned_error_has_its_causes() {
+        let anyhow = b"Error: only logged\nError: no config\n\nCaused by:\n    no file\n\nStack backtrace:\n   0: x\n";
+        assert_eq!(returned_error(anyhow).expect("an error"), "Error: no config; Caused by: no file");
+        let eyre = b"Error: \n   0: \x1b[91mno config\x1b[0m\n   1: no file\n\nLocation:\n   a.rs:1\n";
+        assert_eq!(returned_error(eyre).expect("an error"), "Error: 0: no config; 1: no file");
+        assert_eq!(returned_error(b"no Error: here"), None);
     }
 
     #[test]

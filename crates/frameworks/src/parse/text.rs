@@ -1,12 +1,17 @@
 //! Functions for short texts in ids, messages and places. All readers of this module use them.
 
 use std::fmt::Write;
+use std::sync::LazyLock;
+
+use regex::bytes::Regex;
 
 use crate::limits::{CASE_FILE_BYTES_MAX, CASE_ID_BYTES_MAX, CASE_MESSAGE_BYTES_MAX, CASE_MESSAGE_LINES_MAX};
 use crate::naming::printable;
 
 /// Ending of a message that was cut.
 const CUT: &str = "...";
+/// Libraries such as `pretty_assertions` colour their messages even without a terminal.
+static COLOUR: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\x1b\[[0-9;:]*m").expect("a valid pattern"));
 
 /// Returns `line` without its newline.
 pub(super) fn without_newline(line: &[u8]) -> &[u8] {
@@ -56,11 +61,13 @@ pub(super) fn one_line(bytes: &[u8]) -> String {
     text
 }
 
-/// Joins lines into one. A semicolon marks the end of a line, unless the line already ends in punctuation.
+/// Joins lines into one, without colours. A semicolon marks the end of a line, unless the line already ends in punctuation.
 pub(super) fn joined<'a>(lines: impl IntoIterator<Item = &'a [u8]>) -> String {
     let mut text: Vec<u8> = Vec::new();
-    let lines = lines.into_iter().map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
+    let lines =
+        lines.into_iter().map(|line| COLOUR.replace_all(line, b"")).filter(|line| !line.trim_ascii().is_empty());
     for line in lines.take(CASE_MESSAGE_LINES_MAX) {
+        let line = line.trim_ascii();
         match text.last() {
             None => {}
             Some(last) if b".,:;!?({[".contains(last) => text.push(b' '),

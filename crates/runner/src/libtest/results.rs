@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
-use muster_frameworks::parse::panic::fatal_panic;
+use muster_frameworks::parse::panic::{fatal_panic, returned_error};
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
 use crate::child::End;
@@ -54,9 +54,11 @@ fn ends(path: &str) -> io::Result<Vec<Vec<u8>>> {
 /// Returns the message of a test that failed without a panic. It is the harness's reason, or the error as `main` would
 /// print it.
 pub(super) fn said(why: &str, printed: &[u8]) -> String {
+    if let Some(error) = returned_error(printed).filter(|_| why.is_empty()) {
+        return error;
+    }
     let text = String::from_utf8_lossy(printed);
-    let telling = |line: &&str| line.starts_with("Error: ") || line.starts_with(NOTE);
-    let line = if why.is_empty() { text.lines().find(telling).unwrap_or("failed") } else { why };
+    let line = if why.is_empty() { text.lines().find(|line| line.starts_with(NOTE)).unwrap_or("failed") } else { why };
     line.lines().map(str::trim).collect::<Vec<_>>().join(" ")
 }
 
