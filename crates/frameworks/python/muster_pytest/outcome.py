@@ -5,10 +5,13 @@ import re
 from typing import Any
 
 from muster_pytest import limits
+from muster_pytest.environment import FOREIGN
 
 _isabs, _join, _normpath = os.path.isabs, os.path.join, os.path.normpath
 # Notebooks and some libraries put colours into their errors.
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+# Beginnings of the messages of failed assertions and of `pytest.fail`.
+ASSERTED = ("AssertionError", "assert ", "Failed: ")
 
 
 class Places:
@@ -36,6 +39,10 @@ class Places:
         """Where an exception was raised: pytest gives such paths as seen from where it was called, or whole."""
         return self.relative(path if _isabs(path) else _join(self.start, path))
 
+    def is_library(self, path: str) -> bool:
+        whole = _normpath(_join(self.start, path))
+        return whole.startswith(FOREIGN) or "/site-packages/" in whole or "/dist-packages/" in whole
+
 
 def crash(report):
     """File, line and message of what a report says; the file is empty if it does not say."""
@@ -58,11 +65,11 @@ def crash(report):
     return "", 0, lines[-1].strip() if lines else ""
 
 
-def last_shown(longrepr):
+def last_shown(longrepr, wanted=lambda place: True):
     """The last place of the traceback as it is shown: it leaves out frames of unittest and those that hide."""
     entries = getattr(getattr(longrepr, "reprtraceback", None), "reprentries", ())
     places = (getattr(entry, "reprfileloc", None) for entry in reversed(entries))
-    return next((place for place in places if place is not None), None)
+    return next((place for place in places if place is not None and wanted(place)), None)
 
 
 def first_line(text):
@@ -98,7 +105,7 @@ def judge(item, reports, places, result):
     # The reports of a subtest tell of a part; skipping it skips nothing else.
     skipped = first(final, lambda report: report.skipped and not hasattr(report, "context"))
     if failed is not None:
-        place, message = failure(failed, result)
+        place, message = failure(failed, result, places)
         result["outcome"], result["message"] = "failed", message
     elif skipped is not None and hasattr(skipped, "wasxfail"):
         result["expectation"] = "xfailed"
@@ -119,9 +126,19 @@ def judge(item, reports, places, result):
         result["reruns"] = reruns
 
 
-def failure(report, result):
+def summary(message: str) -> str:
+    """The first line, and the next one after a colon: numpy's assertions begin with an empty line."""
+    first, _, rest = message.lstrip().partition("\n")
+    return first_line(f"{first.rstrip()} {first_line(rest)}" if first.rstrip().endswith(":") else message)
+
+
+def failure(report, result, places):
     path, line, message = crash(report)
-    message = first_line(COLOUR.sub("", message))
+    message = summary(COLOUR.sub("", message))
+    if path and message.startswith(ASSERTED) and places.is_library(path):
+        # A library only checks for its caller. Other errors keep their place, because it groups them by cause.
+        caller = last_shown(report.longrepr, lambda place: not places.is_library(str(place.path)))
+        path, line = (str(caller.path), caller.lineno or 0) if caller else ("", 0)
     result["phase"] = report.when
     if report.when != "call":
         message = f"error at {report.when}: {message}"

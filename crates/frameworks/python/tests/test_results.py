@@ -25,6 +25,31 @@ def test_a_message_has_no_colours(ran):
     assert runner.results["test_a.py::test_0"]["message"] == "ValueError: no table"
 
 
+def test_message_goes_on_after_a_colon(ran):
+    runner = ran(test_a=r"def test_0(): raise AssertionError('\nArrays differ\n\n x: 1')")
+    assert runner.results["test_a.py::test_0"]["message"] == "AssertionError: Arrays differ"
+
+
+def test_library_assertion_has_the_callers_place(ran, suite):
+    suite(**{"site-packages/checks": "def check(): raise AssertionError('no')\ndef connect(): raise OSError('no')\n"})
+    runner = ran(
+        test_a="""\
+        import sys, unittest
+        sys.path.append("site-packages")
+        import checks
+        def helper():
+            checks.check()
+        def test_check(): helper()
+        def test_connect(): checks.connect()
+        class T(unittest.TestCase):
+            @unittest.expectedFailure
+            def test_passes(self): pass
+        """
+    )
+    places = {name.rpartition(":")[2]: (result["file"], result["line"]) for name, result in runner.results.items()}
+    assert places == {"test_check": ("test_a.py", 5), "test_connect": ("site-packages/checks.py", 2), "test_passes": ("test_a.py", 9)}
+
+
 def test_errors_of_setup_and_teardown_are_told_from_failures(ran):
     runner = ran(
         test_a="""
