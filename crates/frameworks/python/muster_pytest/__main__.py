@@ -44,39 +44,6 @@ def unfit():
     return ""
 
 
-def compile_beside(here: str) -> int:
-    """Compiles muster's own files in a child, while this process imports pytest. Returns its id, or 0 without one.
-
-    Needed only if muster was built with another version of Python. It also writes bytecode where Python would not
-    (PYTHONDONTWRITEBYTECODE, as in many containers)."""
-    import importlib.util
-
-    # Compiled last: it stands for all.
-    last = "__init__.py"
-    if os.path.exists(importlib.util.cache_from_source(os.path.join(here, last))):
-        return 0
-    try:
-        # A thread that `sitecustomize` has started could hold a lock for ever in the child.
-        if len(os.listdir("/proc/self/task")) > 1:
-            return 0
-        child = os.fork()
-    except OSError:
-        # Only time is lost, as with any failure of the child.
-        return 0
-    if child:
-        return child
-    try:
-        from importlib.machinery import SourceFileLoader
-
-        sys.dont_write_bytecode = False
-        for name in [name for name in os.listdir(here) if name.endswith(".py") and name != last] + [last]:
-            # The parent may have imported it meanwhile.
-            if not os.path.exists(importlib.util.cache_from_source(os.path.join(here, name))):
-                SourceFileLoader(name, os.path.join(here, name)).get_code(name)
-    finally:
-        os._exit(0)
-
-
 def main():
     here = os.path.dirname(os.path.abspath(__file__))
     if sys.path and os.path.abspath(sys.path[0]) == here:
@@ -84,12 +51,8 @@ def main():
     # Importing pytest makes many objects and hardly any garbage.
     collects = gc.isenabled()
     gc.disable()
-    compiler = compile_beside(here)
-    reason = unfit()
-    if reason:
-        if compiler:
-            os.waitpid(compiler, 0)
-        return refuse(reason)
+    if sys.version_info < PYTHON_MIN:
+        return refuse(unfit())
     import importlib.util
 
     start = os.path.join(here, "__init__.py")
@@ -97,10 +60,18 @@ def main():
     package = importlib.util.module_from_spec(spec)
     sys.modules["muster_pytest"] = package
     spec.loader.exec_module(package)
-    from muster_pytest import entry
+    from muster_pytest import bytecode
 
+    # The child compiles while this process imports pytest.
+    compiler = bytecode.write_in_child()
+    reason = unfit()
     if compiler:
         os.waitpid(compiler, 0)
+    if reason:
+        return refuse(reason)
+    with bytecode.importing():
+        from muster_pytest import entry
+
     if hasattr(gc, "freeze"):
         # Makes all objects old without looking at them.
         gc.freeze()

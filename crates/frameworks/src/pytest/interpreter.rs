@@ -1,5 +1,5 @@
 //! Finds the Python that has the project's pytest. Tries `--python`, then the active environment, then one in the
-//! project, then the one in `PATH`. Asks it for its version and pytest's.
+//! project, then the one in `PATH`. Checks its version and pytest's.
 
 use crate::pytest::python::Interpreter;
 use std::ffi::{OsStr, OsString};
@@ -12,7 +12,7 @@ use std::sync::mpsc;
 use crate::limits::{INTERPRETER_ANSWER_MAX, INTERPRETER_OUTPUT_BYTES_MAX};
 
 use super::detect::up_to;
-use super::known;
+use super::{known, site_packages};
 
 /// Oldest pytest that the plugin works with.
 pub const PYTEST_MIN: (u32, u32) = (7, 0);
@@ -109,13 +109,16 @@ pub enum InterpreterError {
     },
 }
 
-/// Finds the interpreter and asks for its versions.
+/// Finds the interpreter. Starts it only if its files do not show that it is usable.
 ///
 /// # Errors
 /// Returns an [`InterpreterError`], which names the interpreter and how to repair it.
 pub fn find(around: &Surroundings<'_>) -> Result<Interpreter, InterpreterError> {
     let (program, how) = choose(around)?;
     let examine = |program: PathBuf, how: String| {
+        if site_packages::versions(&program).is_some_and(|(python, pytest)| is_new_enough(&python, &pytest)) {
+            return Ok(Interpreter { program: program.components().collect(), found: how });
+        }
         known::read(around.known, &program, &how).map_or_else(|| ask(program, how, around.known), Ok)
     };
     let found = examine(program, how);
@@ -196,10 +199,10 @@ fn ask(program: PathBuf, how: String, keep_at: &Path) -> Result<Interpreter, Int
     if pytest.is_empty() {
         return Err(InterpreterError::NoPytest { how, program, python });
     }
-    if version(&python) < PYTHON_MIN || version(&pytest) < PYTEST_MIN {
+    if !is_new_enough(&python, &pytest) {
         return Err(InterpreterError::TooOld { how, program, python, pytest });
     }
-    let interpreter = Interpreter { program, found: how, python, pytest };
+    let interpreter = Interpreter { program, found: how };
     if let Some(version_file) = version_file {
         known::write(keep_at, &interpreter, version_file);
     }
@@ -211,6 +214,10 @@ fn only_selects(program: &Path, real: &Path) -> bool {
     // Those of pyenv, asdf and mise are slow, and choose by files that a worker may lack.
     let is_shim = program.parent().is_some_and(|dir| dir.ends_with("shims"));
     is_shim || program.canonicalize().ok() == real.canonicalize().ok()
+}
+
+fn is_new_enough(python: &str, pytest: &str) -> bool {
+    version(python) >= PYTHON_MIN && version(pytest) >= PYTEST_MIN
 }
 
 /// Returns the first two numbers. A version without them (a checkout of pytest itself) counts as new.
@@ -324,10 +331,7 @@ mod tests {
         assert_eq!(found(None, None).expect("it is there"), Path::new("a/.venv/bin/python"));
         let path = Project::new(&[("bin/python", &good)]);
         let by_path = path.find(None, None).expect("it is there");
-        assert_eq!(
-            (by_path.found.as_str(), by_path.python.as_str(), by_path.pytest.as_str()),
-            ("PATH", "3.12.1", "9.2.0")
-        );
+        assert_eq!((by_path.found.as_str(), by_path.program), ("PATH", path.0.path().join("bin/python")));
     }
 
     #[test]

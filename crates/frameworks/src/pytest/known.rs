@@ -1,4 +1,4 @@
-//! Keeps an interpreter's answer about itself in a file. The interpreter need not be started again while it and its
+//! Notes in a file that an interpreter is usable. It need not be started again while it and its
 //! pytest are the same files.
 
 use std::ffi::OsString;
@@ -24,8 +24,6 @@ struct Known {
     version_file: PathBuf,
     stamps: [Stamp; 2],
     environment: [Option<OsString>; 2],
-    python: String,
-    pytest: String,
 }
 
 fn stamp(path: &Path) -> Option<Stamp> {
@@ -45,8 +43,7 @@ pub(super) fn read(path: &Path, program: &Path, found: &str) -> Option<Interpret
     let is_same = known.program == program
         && known.environment == environment()
         && known.stamps.map(Some) == [stamp(program), stamp(&known.version_file)];
-    let Known { python, pytest, program, .. } = known;
-    is_same.then(|| Interpreter { program, found: found.to_owned(), python, pytest })
+    is_same.then(|| Interpreter { program: known.program, found: found.to_owned() })
 }
 
 /// Stores the answer if the directory exists. Without it, the next run takes a moment longer.
@@ -57,8 +54,6 @@ pub(super) fn write(path: &Path, interpreter: &Interpreter, version_file: &Path)
         version_file: version_file.to_owned(),
         stamps: [one, other],
         environment: environment(),
-        python: interpreter.python.clone(),
-        pytest: interpreter.pytest.clone(),
     };
     let new = path.with_extension(format!("{}.new", std::process::id()));
     let written = serde_json::to_vec(&known).map(|bytes| fs::write(&new, bytes).and_then(|()| fs::rename(&new, path)));
@@ -78,8 +73,7 @@ mod tests {
         let (text, found) = (|text: &str, path: &Path| fs::write(path, text).expect("writable"), ".venv".to_owned());
         text("3.12", &program);
         text("9.2.0", &version);
-        let python = "3.12.1".to_owned();
-        let said = Interpreter { program: program.clone(), found, python, pytest: "9.2.0".to_owned() };
+        let said = Interpreter { program: program.clone(), found };
         assert_eq!(read(&path, &program, ".venv"), None);
         write(&path, &said, &version);
         assert_eq!(read(&path, &program, ".venv").as_ref(), Some(&said));

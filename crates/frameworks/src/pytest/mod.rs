@@ -17,12 +17,13 @@ pub mod names;
 mod plugin;
 mod processes;
 pub mod python;
+mod site_packages;
 mod spec;
 mod tasks;
 
 pub use group::{GroupBy, SUITE_GROUP};
 pub use load_error::load_error;
-pub use plugin::{PLUGIN, install};
+pub use plugin::{PLUGIN, fill_in, install, installed};
 pub use processes::processes_wanted;
 pub use spec::{
     PLUGIN_ARGUMENT, Suite, expect_at_end, expect_bundles, expect_default_slots, expect_shape, expect_test_time,

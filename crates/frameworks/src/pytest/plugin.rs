@@ -4,8 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
+use muster_proto::Bytes;
 use xxhash_rust::xxh3::Xxh3;
+
+use super::PLUGIN_ARGUMENT;
 
 /// Value of `RunnerSpec.plugin` that selects these files.
 pub const PLUGIN: &str = "pytest";
@@ -16,17 +20,20 @@ const ENTRY: &str = "muster_pytest";
 /// Folder in which the plugin keeps modules as pytest has rewritten them. Without it, the plugin keeps none.
 const REWRITTEN: &str = "rewritten";
 
+/// Folder in which the plugin keeps its bytecode for each version of Python.
+const BYTECODE: &str = "bytecode";
+
 // `FILES` contains the name and content of each file. `build.rs` generates it.
 include!(concat!(env!("OUT_DIR"), "/pytest_plugin.rs"));
 
 /// Installs the files in a folder below `dir` that is named after their contents. Returns the path that replaces
-/// [`super::PLUGIN_ARGUMENT`]. Several processes may do this at once: each finds the complete folder, or writes a
+/// [`PLUGIN_ARGUMENT`]. Several processes may do this at once: each finds the complete folder, or writes a
 /// temporary one beside it and moves it into place.
 ///
 /// # Errors
 /// Fails if `dir` cannot be created or written.
 pub fn install(dir: &Path) -> io::Result<PathBuf> {
-    let home = dir.join(format!("{PLUGIN}-{:032x}", digest()));
+    let home = home(dir);
     fs::create_dir_all(dir.join(REWRITTEN))?;
     if !is_whole(&home) {
         let beside = dir.join(format!(".{PLUGIN}-{}-{:016x}", std::process::id(), unique()));
@@ -35,7 +42,24 @@ pub fn install(dir: &Path) -> io::Result<PathBuf> {
         let _ = fs::remove_dir_all(&beside);
         written?;
     }
-    Ok(home.join(ENTRY))
+    Ok(installed(dir))
+}
+
+/// Returns the path that [`install`] returns, without looking at the files.
+#[must_use]
+pub fn installed(dir: &Path) -> PathBuf {
+    home(dir).join(ENTRY)
+}
+
+/// Replaces [`PLUGIN_ARGUMENT`] with the path of the installed files.
+pub fn fill_in(argv: &mut [Bytes], entry: &Path) {
+    let path = Bytes::copy_from_slice(entry.as_os_str().as_encoded_bytes());
+    argv.iter_mut().filter(|word| *word == PLUGIN_ARGUMENT.as_bytes()).for_each(|word| word.clone_from(&path));
+}
+
+fn home(dir: &Path) -> PathBuf {
+    static DIGEST: LazyLock<u128> = LazyLock::new(digest);
+    dir.join(format!("{PLUGIN}-{:032x}", *DIGEST))
 }
 
 fn digest() -> u128 {
@@ -68,7 +92,7 @@ fn write_all(dir: &Path) -> io::Result<()> {
 
 fn make_folders(dir: &Path) -> io::Result<()> {
     let folders: BTreeSet<&Path> = FILES.iter().filter_map(|(name, _)| Path::new(name).parent()).collect();
-    folders.into_iter().try_for_each(|folder| fs::create_dir_all(dir.join(folder)))
+    folders.into_iter().chain([Path::new(BYTECODE)]).try_for_each(|folder| fs::create_dir_all(dir.join(folder)))
 }
 
 /// Moves the whole folder if none exists yet. Otherwise replaces the files of the damaged folder one by one.
@@ -110,20 +134,47 @@ mod tests {
         assert_eq!(fs::read_dir(dir.path()).expect("readable").count(), 2, "the files and the cache");
     }
 
+    /// Returns the output of `code`, which can import the installed package.
+    fn python(program: &str, entry: &Path, code: &str) -> String {
+        let start = "import os, sys; from importlib.machinery import SourceFileLoader as Loader
+sys.path.insert(0, os.path.dirname(sys.argv[1]))
+";
+        let mut command = std::process::Command::new(program);
+        let done = command.args(["-I", "-B", "-c", &format!("{start}{code}")]).arg(entry).output().expect("Python");
+        assert!(done.status.success(), "{done:?}");
+        String::from_utf8_lossy(&done.stdout).into_owned()
+    }
+
+    const LOAD_WITHOUT_COMPILER: &str = "Loader.source_to_code = None
+from muster_pytest import bytecode
+with bytecode.importing():
+    from muster_pytest import wire
+print(wire.frame.__code__.co_filename, end='')";
+
     /// Tracebacks and coverage.py go by the file that the code names.
     #[test]
     fn bytecode_is_used_and_names_installed_source() {
-        let python = option_env!("MUSTER_BUILD_PYTHON").unwrap_or("python3");
-        if python.is_empty() {
+        let Some(program) =
+            option_env!("MUSTER_BUILD_PYTHON").unwrap_or("python3").split(':').find(|one| !one.is_empty())
+        else {
             return eprintln!("skipped: this build has no bytecode");
-        }
+        };
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let source = install(dir.path()).expect("writable").join("__main__.py");
-        let load = "import sys; from importlib.machinery import SourceFileLoader as Loader
-Loader.source_to_code = None
-print(Loader('m', sys.argv[1]).get_code('m').co_filename, end='')";
-        let done = std::process::Command::new(python).args(["-I", "-c", load]).arg(&source).output().expect("Python");
-        assert_eq!(String::from_utf8_lossy(&done.stdout), source.to_string_lossy(), "{done:?}");
+        let entry = install(dir.path()).expect("writable");
+        assert_eq!(python(program, &entry, LOAD_WITHOUT_COMPILER), entry.join("wire.py").to_string_lossy());
+    }
+
+    #[test]
+    fn python_replaces_damaged_bytecode() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let entry = install(dir.path()).expect("writable");
+        let mend = "from muster_pytest import bytecode
+open(os.path.join(bytecode.HOME, bytecode.PACK), 'wb').write(bytes(4096))
+with bytecode.importing():
+    from muster_pytest import wire
+os.waitpid(bytecode.write_in_child(), 0)";
+        python("python3", &entry, mend);
+        assert_eq!(python("python3", &entry, LOAD_WITHOUT_COMPILER), entry.join("wire.py").to_string_lossy());
     }
 
     #[test]

@@ -9,8 +9,4 @@ pub struct Interpreter {
     pub program: PathBuf,
     /// Source of the interpreter, for people: `.venv`, `VIRTUAL_ENV`, `PATH`, `--python`.
     pub found: String,
-    /// `3.12.1`.
-    pub python: String,
-    /// `9.2.0`.
-    pub pytest: String,
 }

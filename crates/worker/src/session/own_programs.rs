@@ -18,21 +18,20 @@ impl Session<'_> {
             runner.argv = self.config.runner_command.iter().map(|word| word.as_bytes().to_vec().into()).collect();
             return;
         }
-        if runner.plugin == pytest::PLUGIN {
+        if runner.plugin == pytest::PLUGIN && self.prepared.contains_key(&context.run_id) {
+            // The suite was just loaded with these files, and its first test is waiting.
+            pytest::fill_in(&mut runner.argv, &pytest::installed(&self.config.data.plugins()));
+        } else if runner.plugin == pytest::PLUGIN {
             self.fill_in_place(&mut runner.argv);
         }
     }
 
     fn fill_in_place(&self, argv: &mut [Bytes]) {
-        let place = pytest::PLUGIN_ARGUMENT.as_bytes();
-        if !argv.iter().any(|arg| arg == place) {
+        if !argv.iter().any(|arg| arg == pytest::PLUGIN_ARGUMENT.as_bytes()) {
             return;
         }
         match pytest::install(&self.config.data.plugins()) {
-            Ok(path) => {
-                let path: Bytes = path.into_os_string().into_encoded_bytes().into();
-                argv.iter_mut().filter(|arg| *arg == place).for_each(|arg| arg.clone_from(&path));
-            }
+            Ok(entry) => pytest::fill_in(argv, &entry),
             Err(error) => tracing::error!("cannot write muster's own files for pytest: {error}"),
         }
     }

@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::Stdio;
 
-use muster_frameworks::pytest::{PLUGIN_ARGUMENT, install};
+use muster_frameworks::pytest::{PLUGIN_ARGUMENT, fill_in, install};
 use muster_proto::v1::{Prepare, RunnersEnded};
 use tokio::sync::oneshot;
 
@@ -50,12 +50,13 @@ fn spawn(place: &ProjectDir, prepare: &Prepare, role: &str) -> Result<tokio::pro
     let os = |bytes: &[u8]| OsStr::from_bytes(bytes).to_owned();
     let program = spec.argv.first().map(|word| os(word)).unwrap_or_default();
     let failed = |error| (program.to_string_lossy().into_owned(), error);
-    let plugin = install(&place.data.plugins()).map_err(failed)?;
+    let mut argv = spec.argv.clone();
+    if argv.iter().any(|word| word == PLUGIN_ARGUMENT.as_bytes()) {
+        fill_in(&mut argv, &install(&place.data.plugins()).map_err(failed)?);
+    }
     let output = File::options().append(true).open(os(&prepare.output_path)).map_err(failed)?;
     let mut command = tokio::process::Command::new(&program);
-    for word in spec.argv.iter().skip(1) {
-        command.arg(if &word[..] == PLUGIN_ARGUMENT.as_bytes() { plugin.clone().into_os_string() } else { os(word) });
-    }
+    command.args(argv.iter().skip(1).map(|word| os(word)));
     command.env_clear().current_dir(Path::new(&os(&context.cwd)));
     command.envs(context.env.iter().chain(&spec.env).map(|var| (os(&var.key), os(&var.value))));
     command.env("MUSTER_RUNNER_ROLE", role).env("MUSTER_RUN_ID", &context.run_id);

@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use futures::future::OptionFuture;
 use muster_frameworks::pytest::listing::{Done, Header, Listing};
 use muster_frameworks::pytest::{self, GroupBy};
 use muster_proto::v1::{RunContext, RunOptions, RunnerSpec, TaskSpec};
@@ -28,8 +29,8 @@ use crate::workspace::{Extra, without_dots};
 /// Details of a suite that are not in the run's options. A rerun has none.
 #[derive(Default)]
 pub(crate) struct Request {
-    /// Versions and environment, such as `pytest 9.2.0 · Python 3.12 (.venv)`. `None` if a worker will report them.
-    called: Option<String>,
+    /// Source of the interpreter, such as `.venv`. `None` if a worker finds it.
+    found: Option<PathBuf>,
     group_by: GroupBy,
 }
 
@@ -37,8 +38,9 @@ impl Request {
     /// Finds the interpreter. Also returns the options for a new run.
     pub(crate) fn of(args: &RunArgs, place: &ProjectDir) -> Result<(Self, RunOptions), Failure> {
         let found = suite::find(args, place)?;
-        let called = found.interpreter.as_ref().map(|interpreter| suite::called(interpreter, &place.root));
-        Ok((Self { called, group_by: args.pytest.group_by.into() }, suite::options(args, place, &found)))
+        let options = suite::options(args, place, &found);
+        let found = found.interpreter.map(|interpreter| interpreter.found.into());
+        Ok((Self { found, group_by: args.pytest.group_by.into() }, options))
     }
 }
 
@@ -78,8 +80,8 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
         if options.max_fail == 0 {
             draft.options().max_fail = header.maxfail;
         }
-        let reported = || suite::called_there(header, &options.runner.unwrap_or_default(), &draft.context.place.root);
-        headline = format!("{} · {headline}", request.called.clone().unwrap_or_else(reported));
+        let found = request.found.clone().unwrap_or_else(|| suite::program(&options.runner.unwrap_or_default()).into());
+        headline = format!("{} · {headline}", suite::called(header, &found, &draft.context.place.root));
     }
     let imported = header.imported.iter().map(PathBuf::from).collect();
     Ok(Selected { tasks, headline, imported, written, ..Selected::default() })
@@ -116,8 +118,10 @@ fn written(header: &Header, options: &RunOptions, root: &Path) -> Vec<PathBuf> {
 
 /// Has the suite loaded, with the environment and files that its tests will have.
 async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
-    draft.follow().await?;
     let on_worker = draft.options().runner.as_ref().is_some_and(|spec| spec.listed_by_worker);
+    let installing = OptionFuture::from((!on_worker).then(|| install_plugin(&draft.context.place)));
+    let (entry, follow) = tokio::join!(installing, draft.follow());
+    follow?;
     match draft.existing_options().cloned() {
         Some(RunOptions { mut env, workspace, .. }) => {
             crate::host::private_env::reveal(&mut env);
@@ -143,10 +147,20 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
     if let Some(runner) = context.runner.as_mut().filter(|_| is_new_here) {
         quick::advise(&follow.session, &options, runner).await;
     }
+    if let (Some(runner), Some(entry)) = (&mut context.runner, entry.flatten()) {
+        pytest::fill_in(&mut runner.argv, &entry);
+    }
     let began = SystemTime::now();
     let collected = collect(follow, context).await;
     follow.fetch.listing = Some(began..SystemTime::now());
     collected
+}
+
+/// Installs the plugin while the coordinator starts. After a failure, whoever starts Python tries again and reports it.
+async fn install_plugin(place: &ProjectDir) -> Option<PathBuf> {
+    place.create().ok()?;
+    let dir = place.data.plugins();
+    tokio::task::spawn_blocking(move || pytest::install(&dir)).await.ok()?.ok()
 }
 
 /// Applies a listing to the reports and to the end of the run. If there is no test to run, the reports say why.

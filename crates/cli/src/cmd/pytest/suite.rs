@@ -103,22 +103,13 @@ pub(super) fn options(args: &RunArgs, place: &ProjectDir, found: &Found) -> RunO
     }
 }
 
-/// Returns a description such as `pytest 9.2.0 · Python 3.12 (.venv)`.
-pub(super) fn called(interpreter: &Interpreter, root: &Path) -> String {
-    let framework = format!("pytest {}", interpreter.pytest);
-    called_as(&framework, &interpreter.python, Path::new(&interpreter.found), root)
-}
-
-/// Same as [`called`], for the interpreter that a worker reports.
-pub(super) fn called_there(header: &Header, spec: &RunnerSpec, root: &Path) -> String {
-    called_as(&sanitise::line(&header.framework), &sanitise::line(&header.python), Path::new(&program(spec)), root)
-}
-
-fn called_as(framework: &str, python: &str, found: &Path, root: &Path) -> String {
+/// Returns a description such as `pytest 9.2.0 · Python 3.12 (.venv)`. `found` is the source of the interpreter.
+pub(super) fn called(header: &Header, found: &Path, root: &Path) -> String {
+    let python = sanitise::line(&header.python);
     let python: Vec<&str> = python.split('.').take(2).collect();
     // An environment above the working directory is shown relative to the project's root.
     let found = found.strip_prefix(root).unwrap_or(found).display();
-    format!("{framework} · Python {} ({found})", python.join("."))
+    format!("{} · Python {} ({found})", sanitise::line(&header.framework), python.join("."))
 }
 
 /// Returns the program that a run uses as its interpreter.
@@ -141,13 +132,9 @@ mod tests {
 
     #[test]
     fn interpreter_name_shows_its_origin() {
-        let interpreter = |found: &str| Interpreter {
-            program: "/p/.venv/bin/python".into(),
-            found: found.into(),
-            python: "3.12.1".into(),
-            pytest: "9.2.0".into(),
-        };
-        assert_eq!(called(&interpreter(".venv"), Path::new("/p")), "pytest 9.2.0 · Python 3.12 (.venv)");
-        assert_eq!(called(&interpreter("/p/a/venv"), Path::new("/p")), "pytest 9.2.0 · Python 3.12 (a/venv)");
+        let header = Header { framework: "pytest 9.2.0".into(), python: "3.12.1".into(), ..Header::default() };
+        let name = |found| called(&header, Path::new(found), Path::new("/p"));
+        assert_eq!(name(".venv"), "pytest 9.2.0 · Python 3.12 (.venv)");
+        assert_eq!(name("/p/a/venv"), "pytest 9.2.0 · Python 3.12 (a/venv)");
     }
 }
