@@ -5,6 +5,7 @@ Only the standard library and pytest are used. Nothing here looks at the clock o
 run: tests may have changed either.
 
     entry.py        one process from its first line to its exit code
+    bytecode.py     loads all other modules from one file
     environment.py  the variables of the protocol; who reads a worker's variables too early
     wire.py         frames over a socket that tests cannot easily lose
     plugin.py       the hooks, for all roles
@@ -30,6 +31,7 @@ run: tests may have changed either.
     callees.py      ... and of the functions that it names
     paths.py        ... and the way to each variable
     singletons.py   ... which may lead through a getter
+    late_imports.py ... or through an import in a function
     surroundings.py ... and of its setups and fixtures
     together.py     why all tests must run in one process
     rewriting.py    ... options and variables that rewrite expected results

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dis
 import inspect
 import os
 import sys
@@ -10,12 +9,12 @@ from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from muster_pytest import environment, gathering, limits, paths, singletons, state
+from muster_pytest.late_imports import IMPORT, packages_of, resolved, root_of
 from muster_pytest.singletons import Singleton
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-IMPORT = dis.opmap["IMPORT_NAME"]
 # By id, because comparing types may run code of the suite.
 FUNCTIONS = frozenset(map(id, (FunctionType, staticmethod, classmethod, property, singletons.CACHED)))
 
@@ -113,14 +112,17 @@ class Callees:
             if found[-1] is None or type(found[-1]) is Singleton:
                 break
             owner = found[-2] if len(found) > 1 else None
-            found.append(self.singleton_of(found[-1], owner) if name == paths.CALL else inspect.getattr_static(found[-1], name, None))
+            if name == paths.CALL:
+                found.append(self.singleton_of(found[-1], owner))
+            else:
+                found.append(resolved(name, inspect.getattr_static(found[-1], name, None)))
         return found
 
     def result_of(self, function: FunctionType) -> object:
         """The global object or the singleton that a function gives; None if there is none."""
         if function not in self.results:
             path = paths.result_of(function.__code__)
-            self.results[function] = self.follow(function.__globals__.get(path[0]), path[1:])[-1] if path else None
+            self.results[function] = self.follow(root_of(function, path[0]), path[1:])[-1] if path else None
         return self.results[function]
 
     def changes_class(self, method: FunctionType, owner: object) -> bool:
@@ -136,9 +138,9 @@ class Callees:
         code, space = function.__code__, function.__globals__
         names, own_class = names_of(code), space.get(function.__qualname__.rpartition(".")[0])
         # Each value with the object in which it was found.
-        found: list[tuple[object, object]] = [(space[name], None) for name in names if name in space]
+        found: list[tuple[object, object]] = [(resolved(name, space[name]), None) for name in names if name in space]
         if IMPORT in code.co_code[::2]:
-            found += [(sys.modules[name], None) for name in names if name in sys.modules]
+            found += [(sys.modules[name], None) for name in (*names, *packages_of(function)) if name in sys.modules]
         if own_class is not None:
             found.append((own_class, None))
         named = self.named[function] = Named([], [])
@@ -153,7 +155,7 @@ class Callees:
                 seen.add(id(value))
                 named.objects.append(value)
                 if members := self.members_of(value):
-                    found += [(members[name], value) for name in names if name in members]
+                    found += [(resolved(name, members[name]), value) for name in names if name in members]
                     if value is not own_class and issubclass(type(value), type):
                         found += [(each, None) for each in (members.get("__init__"), self.singleton_of(value, None)) if each is not None]
         return named

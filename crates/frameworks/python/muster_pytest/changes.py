@@ -8,6 +8,8 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from muster_pytest import paths, state, stores
+from muster_pytest.late_imports import IMPORT
+from muster_pytest.singletons import Singleton
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -74,10 +76,10 @@ def sets_environment(code: CodeType) -> bool:
     return "setenv" in code.co_names or ("patch" in code.co_names and "environ" in code.co_names)
 
 
-def of(function: FunctionType, arguments: frozenset[str], names_singleton: bool = False) -> list[Change]:
-    """Changes of globals, and of these arguments."""
-    code = function.__code__
-    if not may_change(function, arguments, names_singleton):
+def of(function: FunctionType, arguments: frozenset[str], named: list[object]) -> list[Change]:
+    """Changes of globals, of imports and of these arguments. `named` has the objects that the function names."""
+    code, names_singleton = function.__code__, any(type(each) is Singleton for each in named)
+    if not may_change(code, arguments, named, names_singleton):
         return []
     steps, patches = paths.steps_of(code), starts_patches(code)
     uses = {use.start: use for use in paths.uses(steps, arguments)}
@@ -114,9 +116,8 @@ def kind_of_call(callee: dis.Instruction, patches: bool) -> Kind | None:
     return Kind.PATCH if patches and callee.argval == "object" else None
 
 
-def may_change(function: FunctionType, arguments: frozenset[str], names_singleton: bool) -> bool:
+def may_change(code: CodeType, arguments: frozenset[str], named: list[object], names_singleton: bool) -> bool:
     """Disassembling is slow, and few functions need it."""
-    code = function.__code__
     operations, names = code.co_code[::2], code.co_names
     if STORE_GLOBAL in operations or starts_patches(code) or ("setattr" in names and "monkeypatch" not in code.co_varnames):
         return True
@@ -128,9 +129,17 @@ def may_change(function: FunctionType, arguments: frozenset[str], names_singleto
         return False
     if arguments or names_singleton or "environ" in names or stores.STORE.search(operations.translate(None, stores.FILLERS)):
         return True
-    values = [value for value in map(function.__globals__.get, names) if value is not None]
-    spaces = [vars(value) if type(value) in state.SPACES else state.fields_of(value) for value in values]
-    return any(issubclass(type(value), state.CONTAINERS) for value in (*values, *(space.get(name) for space in spaces for name in names)))
+    if any(issubclass(type(value), state.CONTAINERS) for value in named):
+        return True
+    spaces = [space for value in named if (space := vars(value) if type(value) in state.SPACES else state.fields_of(value))]
+    if IMPORT in operations and any(name in space for name in stored_attributes(code) for space in spaces):
+        return True
+    return any(issubclass(type(space[name]), state.CONTAINERS) for space in spaces for name in names if name in space)
+
+
+def stored_attributes(code: CodeType) -> set[str]:
+    """Quick, but wrong for the names after the 256th."""
+    return {code.co_names[index] for operation, index in zip(code.co_code[::2], code.co_code[1::2]) if operation == stores.STORE_ATTR}
 
 
 def behind(path: paths.Path, steps: list[dis.Instruction], at: int, call: Kind | None) -> Iterator[Change]:

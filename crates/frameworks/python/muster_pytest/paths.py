@@ -5,13 +5,13 @@ from __future__ import annotations
 import dis
 from typing import TYPE_CHECKING, NamedTuple
 
-from muster_pytest import stores
+from muster_pytest import late_imports, stores
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator
     from types import CodeType
 
-# A global or an argument, and then attributes and calls.
+# A global, an argument or an imported module, and then attributes and calls.
 Path = tuple[str, ...]
 # In a path: a call without arguments.
 CALL = "()"
@@ -34,14 +34,14 @@ def steps_of(code: CodeType) -> list[dis.Instruction]:
 
 
 def uses(steps: list[dis.Instruction], arguments: Container[str]) -> Iterator[Use]:
-    """Of globals and of these arguments, also through local variables that hold a part of them."""
+    """Of globals, imports and these arguments, also through local variables that hold a part of them."""
     aliases: dict[str, Path] = {}
-    use = Use((), 0, 0)
+    use, imported = Use((), 0, 0), late_imports.paths_of(steps)
     for at, step in enumerate(steps):
         # From Python 3.13 on, one step may name two variables.
         names = step.argval if type(step.argval) is tuple else (step.argval,)
         if step.opname.startswith(STORES):
-            aliases[names[0]] = use.path if use.end == at else ()
+            aliases[names[0]] = use.path if use.end == at else imported.get(at, ())
         if step.opname == "LOAD_GLOBAL":
             root: Path = names
         elif step.opname.startswith(LOADS):
@@ -61,6 +61,6 @@ def extended(path: Path, steps: list[dis.Instruction], start: int) -> Use:
 
 
 def result_of(code: CodeType) -> Path:
-    """The way from a global to what code returns or yields; empty if there is none."""
+    """The way from a global or an import to what code returns or yields; empty if there is none."""
     steps = steps_of(code)
     return next((use.path for use in uses(steps, ()) if steps[use.end].opname in ("RETURN_VALUE", "YIELD_VALUE")), ())

@@ -9,8 +9,8 @@ from types import ModuleType
 from typing import TYPE_CHECKING, NamedTuple
 
 from muster_pytest import changes, gathering, limits, paths, state, stores
-from muster_pytest.callees import IMPORT
 from muster_pytest.changes import Kind
+from muster_pytest.late_imports import IMPORT, Imported, root_of
 from muster_pytest.singletons import Singleton
 
 if TYPE_CHECKING:
@@ -64,10 +64,10 @@ class Writes:
             yield from self.setters[callee, id(bound)]
         arguments = around.lasting & stores.arguments_of(function.__code__) if around.lasting else NO_ARGUMENTS
         if (function, arguments) not in self.changes:
-            self.changes[function, arguments] = changes.of(function, arguments, any(type(each) is Singleton for each in named.objects))
+            self.changes[function, arguments] = changes.of(function, arguments, named.objects)
         for change in self.changes[function, arguments]:
             path, key, kind = change
-            if not (path and path[0] in arguments):
+            if not (path and path[0] in arguments) or type(path[0]) is Imported:
                 yield from self.of_global(function, change)
             elif path[0] in around.aliases:
                 yield from self.of_object(around.aliases[path[0]], change)
@@ -85,7 +85,7 @@ class Writes:
         # A new object has only the containers of its class in common with others.
         is_new = itself == ("self",) and issubclass(type(bound), type)
         found = []
-        for change in changes.of(function, frozenset(itself)):
+        for change in changes.of(function, frozenset(itself), self.callees.named_by(function).objects):
             if change.key and not is_procedure:
                 continue
             if itself and change.path[:1] == itself:
@@ -100,8 +100,8 @@ class Writes:
     def of_global(self, function: FunctionType, change: changes.Change) -> Iterable[tuple[Variable, Kind]]:
         if not change.path:
             return [(Variable(id(function.__globals__), change.key), change.kind)]
-        root = change.path[0]
-        return self.of_object(function.__globals__.get(root, sys.modules.get(root) if change.kind is Kind.PATCH else None), change)
+        root = root_of(function, change.path[0])
+        return self.of_object(sys.modules.get(change.path[0]) if root is None and change.kind is Kind.PATCH else root, change)
 
     def of_object(self, root: object, change: changes.Change) -> Iterator[tuple[Variable, Kind]]:
         """Nothing if the path leads nowhere, or a method such as `add` is not that of a container. Runs no code of the suite."""

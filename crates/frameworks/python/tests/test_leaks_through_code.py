@@ -1,5 +1,7 @@
 """Leaks that go through the code under test, through methods, or through a setup without a teardown."""
 
+import sys
+
 import pytest
 
 SHOP = """
@@ -34,6 +36,9 @@ class Stock:
     def reset(self): self.items = ['pen']
 stock = Stock()
 def count(): return stock.size()
+def set_late_rate(rate):
+    from . import core
+    core.RATE = rate
 """
 IMPORTS = "import os, unittest, pytest, shop.core\nfrom unittest import mock\nfrom shop import core\nfrom shop.core import Cart, stock\n"
 CASE = "class TestA(unittest.TestCase):\n    def test_0(self): ...\n    "
@@ -53,6 +58,13 @@ LEAKS = [
     ("def test_0(): mock.patch('shop.core.send').start()", "assert core.order() == 'sent'"),
     ("def test_0(): mock.patch.object(core, 'send').start()", "assert core.order() == 'sent'"),
     ("def test_0(): setattr(core, 'RATE', 2)", "assert core.rate() == 1"),
+    ("def test_0(): from shop import core as own; own.RATE = 2", "assert core.rate() == 1"),
+    ("def test_0(): import shop.core; shop.core.RATE += 1", "assert core.rate() == 1"),
+    ("def test_0(): import shop.core as own; own.Cart.limit = 0", "assert Cart().room()"),
+    ("def test_0(): from shop.core import rate, HANDLERS; HANDLERS.update(cash=rate())", "assert core.ways() == 1"),
+    ("def test_0(): import os; os.environ['SHOP_MODE'] = 'a'", "assert not core.mode()"),
+    ("def test_0(): core.set_late_rate(2)", "assert core.rate() == 1"),
+    ("@pytest.fixture\ndef f():\n    from shop.core import Cart\n    return Cart\ndef test_0(f): f.limit = 0", "assert Cart().room()"),
     (CASE + "def setUp(self): core.send = mock.Mock()", "assert core.order() == 'sent'"),
     (CASE + "@classmethod\n    def setUpClass(cls): core.RATE = 2", "assert core.rate() == 1"),
     (CASE + "def double(self): core.RATE = 2\n    def test_1(self): self.double()", "assert core.rate() == 1"),
@@ -64,6 +76,9 @@ HARMLESS = [
     ("def test_0(): core.cached()", "assert core._cache or core.cached()"),
     ("def test_0(): core.RATE = 2", "assert Cart().room()"),
     ("def test_0(): core.set_rate(2)", "core.set_rate(3); assert core.rate() == 3"),
+    ("def test_0(): from shop import core; core = mock.Mock(); core.RATE = 2", "assert core.rate() == 1"),
+    ("def test_0(): from shop import core; core.RATE = 2; core.RATE = 1", "assert core.rate() == 1"),
+    ("def test_0(): from shop import absent; absent.RATE = 2; from ... import core; core.RATE = 2", "assert core.rate() == 1"),
     ("def test_0(): stock.size()", "assert core.count() == 1"),
     ("def test_0(): core.Stock().put('ink')", "assert core.count() == 1"),
     ("def test_0(monkeypatch): monkeypatch.setattr(core, 'RATE', 2)", "assert core.rate() == 1"),
@@ -116,3 +131,15 @@ def test_file_that_puts_the_value_back_runs_between(suite, keeper):
     resets = {"tests/test_b.py": f"{IMPORTS}def test_0(): ...\ndef teardown_function(): core.RATE = 1\n"}
     suite(**files("def test_0(): core.RATE = 2", "assert core.rate() == 1") | resets)
     assert marks(keeper) == ["order"] * 3
+
+
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
+@pytest.mark.parametrize(
+    ("line", "name"),
+    [("import shop.core", "shop.core.HANDLERS"), ("from shop import core", "core.HANDLERS"), ("from .core import HANDLERS", "HANDLERS")],
+)
+def test_lazy_import_is_followed_but_not_made(suite, keeper, line, name):
+    front = f"lazy import fatal\nlazy {line}\ndef add(): {name}.update(cash=1)\ndef size(): return fatal.check() and len({name})\n"
+    more = {"shop/front.py": front, "conftest.py": "import shop.front", "fatal.py": "import os; os._exit(1)"}
+    suite(**files("def test_0(): shop.front.add()", "assert shop.front.size() == 1") | more)
+    assert marks(keeper) == ["order", "", "order"]
