@@ -26,7 +26,7 @@ class Failure(NamedTuple):
 def failure_in(reports: list[pytest.TestReport]) -> Failure | None:
     for report in (report for report in reports if report.failed):
         path, line, message = outcome.crash(report)
-        return Failure((report.when, path, line), reordered.ADDRESS.sub("", outcome.first_line(message)))
+        return Failure((report.when, path, line), reordered.VARYING.sub("", outcome.first_line(message)))
     return None
 
 

@@ -18,11 +18,12 @@ FILES = "muster/ordered_files"
 BEHIND_ALL = "muster/dependent_files"
 # Failures of the last run that happened in order, too.
 CONFIRMED = "muster/confirmed_failures"
-ADDRESS = re.compile(r"0x[0-9a-f]{8,}")
+# Parts of a message that differ each time: an address, a test's `tmp_path`, and a name from `tempfile`.
+VARYING = re.compile(r"0x[0-9a-f]{8,}|/pytest-\d+(/popen-gw[\d-]+)?/\w*|/tmp[a-z0-9_]{8}")
 
 
 def signature(nodeid: str, result: dict[str, object]) -> str:
-    return ascii((nodeid, result["line"], ADDRESS.sub("", str(result["message"]))))
+    return ascii((nodeid, result["line"], VARYING.sub("", str(result["message"]))))
 
 
 def remembered(config: pytest.Config, key: str) -> set[str]:

@@ -65,8 +65,9 @@ def shop(suite, keeper, tmp_path):
     return fail
 
 
-def test_same_failure_behind_its_file_is_final(shop, keeper):
-    name = shop("assert False")
+@pytest.mark.parametrize("body", ["assert False", "import tempfile; tempfile.mkstemp(dir='missing')"])
+def test_same_failure_behind_its_file_is_final(shop, keeper, body):
+    name = shop(body)
     (result,) = keeper.fork(0, 2).run(name, in_order=True)
     assert (result["outcome"], "doubtful" in result, shop.ran()) == ("failed", False, "bc")
 

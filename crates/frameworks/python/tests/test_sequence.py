@@ -4,6 +4,7 @@ import json
 import os
 
 import pytest
+from keeper import Keeper
 
 BUILDING = """
 SHOP = []
@@ -244,6 +245,21 @@ def test_a_confirmed_failure_is_final(suite, keeper):
     cache(shop(suite), "confirmed_failures", ["('test_c.py::test_broken', 1, 'assert False')"])
     names = keeper.load(env=LOCAL)
     assert ["doubtful" in result for result in keeper.fork(0, 2).run(*names[2:])] == [True, False]
+
+
+def test_a_confirmed_failure_may_name_another_temporary_directory(suite, keeper):
+    failing = "import subprocess\ndef test_0(tmp_path): subprocess.run(['false', tmp_path / 'out'], check=True)"
+    folder = suite(test_a=failing, test_b="def test_0(): pass")
+    name, _ = keeper.load(env=LOCAL)
+    first, checker = keeper.fork(0, 2), keeper.fork(1, 2)
+    assert first.run(name)[0]["doubtful"]
+    assert "doubtful" not in checker.run(name, in_order=True)[0]
+    assert [runner.stop() for runner in (first, checker)] == [0, 0]
+    keeper.finish()
+    assert len(cached(folder, "confirmed_failures")) == 1
+    with Keeper(folder) as again:
+        again.load(env=LOCAL | {"PYTEST_DEBUG_TEMPROOT": str(keeper.home)})
+        assert "doubtful" not in again.fork(0, 2).run(name)[0]
 
 
 def test_a_confirmed_failure_is_final_behind_later_files(suite, keeper):
