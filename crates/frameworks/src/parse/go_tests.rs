@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::text::{file, find, joined, number, one_line, without_newline};
-use super::{CaseEnd, CaseOutcome, Logged};
+use super::{CaseEnd, CaseOutcome, Logged, testify};
 use crate::limits::{CASE_MESSAGE_BYTES_MAX, CASE_MESSAGE_LINES_MAX, GO_MESSAGES_MAX, GO_PACKAGES_MAX, GO_TESTS_MAX};
 
 /// Indentation that `testing` gives to the first line of a logged message, and below that to its other lines.
@@ -58,6 +58,7 @@ struct Test {
     logged: VecDeque<(String, u32, Vec<Vec<u8>>)>,
     /// True if more lines of the last one can follow.
     logging: bool,
+    part: testify::Part,
     panic: Option<String>,
     /// Place at which the test called the code that panicked.
     panicked_at: Option<(String, u32)>,
@@ -242,7 +243,7 @@ impl Test {
             && self.logging
             && let Some(more) = line.strip_prefix(LOGGED_ON)
         {
-            keep(lines, more);
+            self.part.read(more).into_iter().for_each(|reason| keep(lines, reason));
             return;
         }
         self.logging = false;
@@ -258,7 +259,7 @@ impl Test {
                 self.logged.pop_front();
             }
             self.logged.push_back((file, line, vec![bounded(text)]));
-            self.logging = true;
+            (self.logging, self.part) = (true, testify::Part::Other);
         }
     }
 
@@ -395,6 +396,19 @@ mod tests {
             ["    a_test.go:10: \n", "        \tError:      \tNot equal:\n", "        \t       \texpected: 1\n"];
         assert_eq!(failed(&testify), wanted("Error: Not equal: expected: 1", "a_test.go", 10));
         assert_eq!(failed(&["x.go:3: y\n", "  see a.go:4: z\n", "    .go:5: z\n"]), wanted("failed", "", 0));
+    }
+
+    #[test]
+    fn testify_gives_error_and_messages() {
+        let row = |label: &str, text: &str| format!("        \t{label:12}\t{text}\n");
+        let mut lines = vec!["    a_test.go:10: \n".to_owned(), row("Error Trace:", "/p/a_test.go:10")];
+        lines.extend(vec![row("", "\t\t\t/p/helper.go:3"); CASE_MESSAGE_LINES_MAX]);
+        lines.extend([row("Error:", "Not equal: "), row("", "expected: 1"), row("", "actual  : 2"), row("", "")]);
+        lines.extend([row("", "Diff:"), row("", "-1"), row("Test:", "TestX"), row("Messages:", "the sum")]);
+        let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
+        assert_eq!(failed(&lines), wanted("Not equal: expected: 1; actual : 2; the sum", "a_test.go", 10));
+        let later = [&lines[..3], &["    a_test.go:11: got\n", "        Diff:\n"]].concat();
+        assert_eq!(failed(&later), wanted("got; Diff:", "a_test.go", 11));
     }
 
     #[test]

@@ -19,6 +19,7 @@ mod lines;
 pub mod panic;
 mod tap;
 mod test2json;
+mod testify;
 mod text;
 
 use crate::limits::{JSON_LINE_BYTES_MAX, TEXT_LINE_BYTES_MAX};
