@@ -387,10 +387,10 @@ impl<'a> BatchProcess<'a> {
         Ok(())
     }
 
-    /// Handles a program that ended before it ran any test. It would do so again, so the tests are not retried. If a
+    /// Handles a program that reported no test at all. It would do so again, so the tests are not retried. If a
     /// `TestMain` ends successfully, Go sees nothing to run.
     fn none_began(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
-        let message = format!("its program ended with {} before it ran a test{}", how(end), self.why());
+        let message = format!("its program ended with {} before it reported a test{}", how(end), self.why());
         for mut test in std::mem::take(self.tests).into_values() {
             test.begin(runner)?;
             test.held.add(&test.item, &self.nobodys);

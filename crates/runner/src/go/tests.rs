@@ -105,7 +105,7 @@ fn timeout_fails_only_running_test() {
 #[test]
 fn clean_exit_skips_unreported_tests() {
     let said = told_of("echo 'needs a database'; exit 0", &["TestA"]);
-    let why = "its program ended with exit code 0 before it ran a test: needs a database";
+    let why = "its program ended with exit code 0 before it reported a test: needs a database";
     assert_eq!(said, ["start 1", &format!("result 1 skipped {why}")]);
 }
 
