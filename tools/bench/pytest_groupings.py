@@ -91,6 +91,13 @@ def with_amounts() -> Files:
     return {"muster.toml": config} | spread(2, f"import time\n\n\n{fixture('module')}{test}")
 
 
+def with_late_import() -> Files:
+    """Each test imports a slow module, and the early files take longer, so that a slot goes back in the list."""
+    test = "import time\n\n\n@pytest.mark.parametrize('step', range(10))\ndef test_step(step):\n    import late\n    time.sleep({})\n"
+    files = {f"test_{n:02}.py": WORK + test.format(SLEEP_S / 50 * (n < 5)) for n in range(20)}
+    return files | {"late.py": "import time\n\ntime.sleep(1)\n"}
+
+
 PARAMETRISED = fixture("module", ", params=range(5)", "request")
 SUITES: dict[str, Callable[[int], Files]] = {
     "functions": lambda tests: spread(6, functions(tests // 6)),
@@ -106,6 +113,7 @@ SUITES: dict[str, Callable[[int], Files]] = {
     "slow-alone": lambda _: sleeping(0, 0),
     "slow-between": lambda tests: sleeping(tests // 3, tests // 3),
     "slow-amounts": lambda _: with_amounts(),
+    "slow-import": lambda _: with_late_import(),
 }
 
 

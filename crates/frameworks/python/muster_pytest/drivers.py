@@ -150,6 +150,8 @@ class Drivers:
         # The first one that was used before there was a listener.
         self.loaded_with: Database | None = None
         self.listener: Callable[[Connection], None] | None = None
+        # Gets the name of every module that is looked for.
+        self.on_import: Callable[[str], None] | None = None
 
     def watch(self) -> None:
         sys.meta_path.insert(0, self)
@@ -157,6 +159,8 @@ class Drivers:
             self.wrap(name, sys.modules[name])
 
     def find_spec(self, name: str, path: Any = None, target: ModuleType | None = None) -> ModuleSpec | None:
+        if self.on_import is not None:
+            self.on_import(name)
         if name not in DRIVERS or self not in sys.meta_path:
             return None
         later = (finder for finder in sys.meta_path[sys.meta_path.index(self) + 1 :] if hasattr(finder, "find_spec"))

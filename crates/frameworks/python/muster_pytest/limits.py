@@ -91,7 +91,7 @@ COPY_STUCK_TIMES = 5
 COPY_STUCK_S = 20
 # Pause between the template's checks for such setups.
 COPY_LOOK_MS = 1_000
-# A runner whose start and session fixtures took longer than this is not replaced by a new process.
+# A runner is not replaced by a new process if its start and session fixtures, or one import, took longer than this.
 SETUPS_REPEATED_S = 0.5
 # The keeper recalls tests only behind one that takes longer than this.
 RECALL_S = 0.02

@@ -291,6 +291,7 @@ class Plugin:
             gone()
         if self.runner is not None:
             again.watch(session.config, self.runner)
+            self.drivers.on_import = self.runner.setups.note_import
             self.runner.serve()
             failures = min(session.testsfailed, self.runner.failed_reports)
             if session.testsfailed > failures:

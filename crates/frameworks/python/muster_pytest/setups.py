@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import importlib._bootstrap
+import sys
+import weakref
+from time import monotonic
 from typing import TYPE_CHECKING
 
 from muster_pytest import limits
@@ -11,6 +15,9 @@ if TYPE_CHECKING:
 
     from muster_pytest.following import Idle
 
+# Weak references to a lock for each import in progress. Only CPython frees a lock as soon as its import ends.
+IMPORT_LOCKS = getattr(importlib._bootstrap, "_module_locks", {}) if sys.implementation.name == "cpython" else {}
+
 
 class Setups:
     """What a runner has set up for its whole session."""
@@ -19,11 +26,25 @@ class Setups:
         self.idle = idle
         self.seconds = 0.0
         self.have_teardown = False
+        # To the lock of the outermost import in progress.
+        self.importing: weakref.ref[object] | None = None
 
     def add(self, seconds: float, fixture: pytest.FixtureDef[object] | None = None) -> None:
         self.seconds += seconds
         if fixture is not None and not self.idle.gives_nothing_back(fixture):
             self.have_teardown = True
+
+    def note_import(self, name: str) -> None:
+        """Call when an import begins. A wrapper around it would show in tracebacks and warnings, so its lock tells its end."""
+        if self.importing is None and name in IMPORT_LOCKS and (lock := IMPORT_LOCKS[name]()) is not None:
+            began = monotonic()
+            self.importing = weakref.ref(lock, lambda _: self.end_import(monotonic() - began))
+
+    def end_import(self, seconds: float) -> None:
+        """Quick imports are not added up, because a new process would need few of them."""
+        self.importing = None
+        if seconds > limits.SETUPS_REPEATED_S:
+            self.seconds = max(self.seconds, seconds)
 
     def keep_process(self) -> bool:
         """Suites count on one teardown for each worker, as with pytest-xdist."""

@@ -59,3 +59,14 @@ def test_session_fixture_may_keep_the_process(suite, keeper, body, is_kept):
     suite(test_a=f"import time, pytest\n@pytest.fixture(scope='session')\ndef one(request): {body}\ndef test_a(one, tmp_path): pass\n")
     keeper.load()
     assert keeper.fork().run("test_a.py::test_a")[0].get("keep_process", False) == is_kept
+
+
+@pytest.mark.parametrize(
+    ("body", "is_kept"),
+    [("import quick, slow", True), ("import quick; time.sleep(0.6)", False), ("importlib.util.find_spec('slow'); time.sleep(0.6)", False)],
+)
+def test_slow_import_keeps_the_process(suite, keeper, body, is_kept):
+    suite(quick="", slow="import time, part; time.sleep(0.6)", part="", test_a=f"import importlib.util, time\ndef test_a(): {body}\n")
+    keeper.load()
+    (result,) = keeper.fork().run("test_a.py::test_a")
+    assert (result["outcome"], result.get("keep_process", False)) == ("passed", is_kept)
