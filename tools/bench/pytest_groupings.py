@@ -91,11 +91,12 @@ def with_amounts() -> Files:
     return {"muster.toml": config} | spread(2, f"import time\n\n\n{fixture('module')}{test}")
 
 
-def with_late_import() -> Files:
-    """Each test imports a slow module, and the early files take longer, so that a slot goes back in the list."""
-    test = "import time\n\n\n@pytest.mark.parametrize('step', range(10))\ndef test_step(step):\n    import late\n    time.sleep({})\n"
-    files = {f"test_{n:02}.py": WORK + test.format(SLEEP_S / 50 * (n < 5)) for n in range(20)}
-    return files | {"late.py": "import time\n\ntime.sleep(1)\n"}
+def with_first_use(use: str) -> Files:
+    """Each test needs something that takes a second in each process. Early files take longer, so that a slot goes back in the list."""
+    head = "import time\n\nimport model\n\n\n@pytest.mark.parametrize('step', range(10))\ndef test_step(step):\n"
+    files = {f"test_{n:02}.py": f"{WORK}{head}    {use}\n    time.sleep({SLEEP_S / 50 * (n < 5)})\n" for n in range(20)}
+    model = "import functools\nimport time\n\n\n@functools.cache\ndef load():\n    time.sleep(1)\n"
+    return files | {"late.py": "import time\n\ntime.sleep(1)\n", "model.py": model}
 
 
 PARAMETRISED = fixture("module", ", params=range(5)", "request")
@@ -113,7 +114,8 @@ SUITES: dict[str, Callable[[int], Files]] = {
     "slow-alone": lambda _: sleeping(0, 0),
     "slow-between": lambda tests: sleeping(tests // 3, tests // 3),
     "slow-amounts": lambda _: with_amounts(),
-    "slow-import": lambda _: with_late_import(),
+    "slow-import": lambda _: with_first_use("import late"),
+    "slow-cache": lambda _: with_first_use("model.load()"),
 }
 
 

@@ -87,6 +87,7 @@ run: tests may have changed either.
     bottlenecks.py  groups and checks that keep other slots idle
     following.py    the next test, while it is not known
     setups.py       whether a new process can replace a runner
+    warm_up.py      ... which may have to fill a slow cache again
     added.py        tests that plugins add while others run
     again.py        tests that plugins run again
     artifacts.py    fixtures that would delete the screenshots of other runners

@@ -17,6 +17,7 @@ from muster_pytest.repairs import Repairs
 from muster_pytest.scoreboard import DOUBTED, IN_ORDER, ONLY_TIMED
 from muster_pytest.sequence import AnySequence, Sequence
 from muster_pytest.traces import Traces
+from muster_pytest.warm_up import WarmUp
 
 if TYPE_CHECKING:
     import pytest
@@ -40,6 +41,7 @@ class Checks:
         self.start_s = 0.0
         self.times = Times()
         self.traces = Traces()
+        self.warm_up = WarmUp(self.sequence.board)
         self.repairs = Repairs(config, context.directory)
         # The last test has passed its check, but its first failure counts.
         self.is_repaired = False
@@ -135,6 +137,7 @@ class Checks:
         self.start_s = start_s
         if self.traces.are_left(start_s, has_failed=result["outcome"] == "failed"):
             self.sequence.board.traces[self.sequence.last] = 1
+        self.warm_up.note(self.sequence.last, self.traces.filled, seconds)
 
     def judge(self, entry: Entry, item: pytest.Item, result: Result, collided: bool, seconds: float) -> None:
         """Marks a failure whose test is to run once more, behind those that are listed before it."""

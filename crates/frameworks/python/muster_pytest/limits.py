@@ -93,6 +93,8 @@ COPY_STUCK_S = 20
 COPY_LOOK_MS = 1_000
 # A runner is not replaced by a new process if its start and session fixtures, or one import, took longer than this.
 SETUPS_REPEATED_S = 0.5
+# Nor is it if a test that fills a global takes that much longer than this many average tests.
+WARM_UP_TIMES = 3
 # The keeper recalls tests only behind one that takes longer than this.
 RECALL_S = 0.02
 # How long threads that a library ends before a fork may take.

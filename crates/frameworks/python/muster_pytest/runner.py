@@ -258,7 +258,7 @@ class Runner:
         self.used.add_to(result, before)
         result["type"], result["token"] = "result", self.token
         result["output_bytes"] = size
-        if self.setups.keep_process():
+        if self.setups.keep_process() or self.checks.warm_up.is_repeated():
             result["keep_process"] = True
         if lost:
             result["output_lost"] = True

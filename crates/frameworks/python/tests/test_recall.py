@@ -70,3 +70,38 @@ def test_slow_import_keeps_the_process(suite, keeper, body, is_kept):
     keeper.load()
     (result,) = keeper.fork().run("test_a.py::test_a")
     assert (result["outcome"], result.get("keep_process", False)) == ("passed", is_kept)
+
+
+LOADERS = """
+import functools, time
+_model = None
+@functools.cache
+def cached(): time.sleep(1.5)
+def lazy():
+    global _model
+    _model = _model or time.sleep(1.5) or 1
+@functools.cache
+def quick(): pass
+class Client:
+    _instance = None
+    def get(): Client._instance = Client._instance or time.sleep(1.5) or 1
+"""
+
+
+@pytest.mark.parametrize(
+    ("body", "is_kept"),
+    [
+        ("cached()", True),
+        ("lazy()", True),
+        ("Client.get()", True),
+        ("quick(); time.sleep(0.6)", False),
+        ("time.sleep(1 - n % 2)", False),
+        ("(lazy if n < 2 else cached)()", False),
+    ],
+)
+def test_slow_first_use_in_two_processes_keeps_the_process(suite, keeper, body, is_kept):
+    test = f"from model import *\nimport pytest\n@pytest.mark.parametrize('n', range(4))\ndef test_a(n): {body}\n"
+    suite(model=LOADERS, test_a=test)
+    names = keeper.load(env={"MUSTER_ONLY_WORKER": "1"})
+    results = keeper.fork(0, 2).run(*names[:2]) + keeper.fork(1, 2).run(*names[2:])
+    assert [result.get("keep_process", False) for result in results] == [False, False, False, is_kept]

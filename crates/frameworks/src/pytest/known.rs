@@ -1,5 +1,4 @@
-//! Notes in a file that an interpreter is usable. It need not be started again while it and its
-//! pytest are the same files.
+//! Notes in a file that an interpreter is usable. It need not be started again while it and its pytest are the same files.
 
 use std::ffi::OsString;
 use std::fs;
