@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::Path;
 
+use crate::support::python::python;
 use crate::support::suite::Suite;
 use crate::support::{Sandbox, until};
 use rustix::process::Signal;
@@ -107,6 +108,16 @@ fn missing_pytest_names_interpreter() {
     sandbox.write("test_a.py", "def test_a(): pass\n");
     sandbox.run("run --python no-such-python").exits(5).says("no-such-python").says("--python");
     sandbox.run("run --python true").exits(5).says("does not answer as a Python interpreter");
+}
+
+#[test]
+fn plugin_that_cannot_be_written_names_the_directory() {
+    let Some(python) = python() else { return };
+    let sandbox = Sandbox::new();
+    sandbox.write("test_a.py", "def test_a(): pass\n");
+    sandbox.write("data/plugins", "");
+    let command = format!("run --data-dir data --python {}", python.display());
+    sandbox.run(&command).exits(5).says("cannot use the data directory").says("--data-dir");
 }
 
 const KILLED: &str = "\

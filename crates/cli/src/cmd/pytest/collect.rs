@@ -90,7 +90,7 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
     }
 }
 
-fn cannot_list(failure: Failure) -> Failure {
+pub(super) fn cannot_list(failure: Failure) -> Failure {
     Failure::collect(format!("cannot list the tests: {failure}"))
 }
 

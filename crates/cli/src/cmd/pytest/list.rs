@@ -11,7 +11,7 @@ use muster_frameworks::pytest::{self, GroupBy};
 use muster_proto::v1::{RunContext, RunOptions, RunnerSpec, TaskSpec};
 
 use super::cache::Cache;
-use super::collect::collect;
+use super::collect::{cannot_list, collect};
 use super::collected::Collected;
 use super::joint::Joint;
 use super::remote::collect_on_worker;
@@ -122,6 +122,7 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
     let installing = OptionFuture::from((!on_worker).then(|| install_plugin(&draft.context.place)));
     let (entry, follow) = tokio::join!(installing, draft.follow());
     follow?;
+    let entry = entry.transpose().map_err(cannot_list)?;
     match draft.existing_options().cloned() {
         Some(RunOptions { mut env, workspace, .. }) => {
             crate::host::private_env::reveal(&mut env);
@@ -147,7 +148,7 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
     if let Some(runner) = context.runner.as_mut().filter(|_| is_new_here) {
         quick::advise(&follow.session, &options, runner).await;
     }
-    if let (Some(runner), Some(entry)) = (&mut context.runner, entry.flatten()) {
+    if let (Some(runner), Some(entry)) = (&mut context.runner, entry) {
         pytest::fill_in(&mut runner.argv, &entry);
     }
     let began = SystemTime::now();
@@ -156,11 +157,12 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
     collected
 }
 
-/// Installs the plugin while the coordinator starts. After a failure, whoever starts Python tries again and reports it.
-async fn install_plugin(place: &ProjectDir) -> Option<PathBuf> {
-    place.create().ok()?;
+/// Installs the plugin on another thread, so that the coordinator can start meanwhile.
+async fn install_plugin(place: &ProjectDir) -> Result<PathBuf, Failure> {
+    place.create()?;
     let dir = place.data.plugins();
-    tokio::task::spawn_blocking(move || pytest::install(&dir)).await.ok()?.ok()
+    let installed = tokio::task::spawn_blocking(move || pytest::install(&dir)).await;
+    installed.unwrap_or_else(|error| Err(error.into())).map_err(|error| place.unusable(&error))
 }
 
 /// Applies a listing to the reports and to the end of the run. If there is no test to run, the reports say why.
