@@ -16,7 +16,8 @@ import os, sys
 sys.path.insert(0, os.getcwd())
 from muster_pytest import bytecode
 os.makedirs(os.path.join(sys.argv[1], bytecode.FOLDER), exist_ok=True)
-bytecode.write(sys.argv[1])
+for pack in bytecode.PACKS:
+    bytecode.write(sys.argv[1], pack)
 bytecode.write_first(sys.argv[1])
 ";
 

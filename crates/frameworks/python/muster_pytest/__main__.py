@@ -62,10 +62,10 @@ def main():
     spec.loader.exec_module(package)
     from muster_pytest import bytecode
 
-    # The child compiles while this process imports pytest.
-    compiler = bytecode.write_in_child()
+    # The children compile while this process imports pytest.
+    compilers = [bytecode.write_in_child(pack) for pack in bytecode.PACKS]
     reason = unfit()
-    if compiler:
+    for compiler in filter(None, compilers):
         os.waitpid(compiler, 0)
     if reason:
         return refuse(reason)

@@ -1,6 +1,6 @@
-"""Keeps the bytecode of all modules of this package in one file, which loads faster than a file for each.
+"""Keeps the bytecode of all modules of this package in two packs, which load faster than a file for each.
 
-muster's build writes it. With another version of Python, the first run in a project does.
+muster's build writes them. With another version of Python, the first run in a project does.
 """
 
 from __future__ import annotations
@@ -24,27 +24,28 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 HOME = os.path.dirname(HERE)
 # Only an installed copy has this folder. Its sources never change, so the bytecode needs no time stamps.
 FOLDER = "bytecode"
-PACK = os.path.join(FOLDER, f"{sys.implementation.cache_tag}-{MAGIC_NUMBER.hex()}")
-# Python loads these before the pack.
+# One process would compile for longer than the import of pytest takes.
+PACKS = [os.path.join(FOLDER, f"{sys.implementation.cache_tag}-{MAGIC_NUMBER.hex()}-{half}") for half in "ab"]
+# Python loads these before the packs.
 FIRST = ("__init__", "__main__", "bytecode")
 
 
-def write(home: str) -> None:
-    """Writes the pack below `home`."""
+def write(home: str, pack: str) -> None:
+    """Writes one of the packs below `home`."""
     names = sorted(name for name, ending in map(os.path.splitext, os.listdir(HERE)) if ending == ".py" and name not in FIRST)
-    pack, codes = os.path.join(home, PACK), {name: compiled(name) for name in names}
-    new = f"{pack}.{os.getpid()}"
+    codes = {name: compiled(name) for name in names[PACKS.index(pack) :: len(PACKS)]}
+    new = os.path.join(home, f"{pack}.{os.getpid()}")
     try:
         with open(new, "wb") as file:
             marshal.dump(codes, file)
-        os.replace(new, pack)
+        os.replace(new, os.path.join(home, pack))
     except OSError:
         os.remove(new)
         raise
 
 
 def write_first(home: str) -> None:
-    """Writes the usual bytecode of the modules that the pack lacks."""
+    """Writes the usual bytecode of the modules that the packs lack."""
     import py_compile
 
     for name in FIRST:
@@ -62,9 +63,9 @@ def compiled(name: str) -> CodeType:
         return compile(file.read(), f"{name}.py", "exec", dont_inherit=True, optimize=0)
 
 
-def write_in_child() -> int:
+def write_in_child(pack: str) -> int:
     """Writes a missing pack, even with PYTHONDONTWRITEBYTECODE. Returns the id of the child, or 0 without one."""
-    if os.path.exists(os.path.join(HOME, PACK)) or not os.access(os.path.join(HOME, FOLDER), os.W_OK):
+    if os.path.exists(os.path.join(HOME, pack)) or not os.access(os.path.join(HOME, FOLDER), os.W_OK):
         return 0
     try:
         # A thread that `sitecustomize` has started could hold a lock for ever in the child.
@@ -77,25 +78,25 @@ def write_in_child() -> int:
     if child:
         return child
     try:
-        write(HOME)
-        if sys.dont_write_bytecode:
+        write(HOME, pack)
+        if sys.dont_write_bytecode and pack == PACKS[0]:
             write_first(HOME)
     finally:
         os._exit(0)
 
 
-def read() -> dict[str, CodeType]:
+def read(pack: str) -> dict[str, CodeType]:
     """Empty without a usable pack. Python then imports the sources as usual."""
-    pack = os.path.join(HOME, PACK)
+    path = os.path.join(HOME, pack)
     try:
-        with open(pack, "rb") as file:
+        with open(path, "rb") as file:
             return marshal.loads(file.read())
     except OSError:
         return {}
     except (EOFError, TypeError, ValueError):
         # A power failure has damaged it. The next run writes it again.
         with suppress(OSError):
-            os.remove(pack)
+            os.remove(path)
         return {}
 
 
@@ -120,7 +121,7 @@ class Importer:
 
 @contextmanager
 def importing() -> Iterator[None]:
-    importer = Importer(read())
+    importer = Importer({name: code for pack in PACKS for name, code in read(pack).items()})
     sys.meta_path.insert(0, importer)
     try:
         yield

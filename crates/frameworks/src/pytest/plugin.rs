@@ -169,10 +169,12 @@ print(wire.frame.__code__.co_filename, end='')";
         let dir = tempfile::tempdir().expect("a temporary directory");
         let entry = install(dir.path()).expect("writable");
         let mend = "from muster_pytest import bytecode
-open(os.path.join(bytecode.HOME, bytecode.PACK), 'wb').write(bytes(4096))
+for pack in bytecode.PACKS:
+    open(os.path.join(bytecode.HOME, pack), 'wb').write(bytes(4096))
 with bytecode.importing():
     from muster_pytest import wire
-os.waitpid(bytecode.write_in_child(), 0)";
+for pack in bytecode.PACKS:
+    os.waitpid(bytecode.write_in_child(pack), 0)";
         python("python3", &entry, mend);
         assert_eq!(python("python3", &entry, LOAD_WITHOUT_COMPILER), entry.join("wire.py").to_string_lossy());
     }
