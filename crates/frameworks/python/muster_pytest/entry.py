@@ -1,6 +1,7 @@
 """One process from its first line to its exit code."""
 
 import atexit
+import inspect
 import os
 import sys
 
@@ -18,12 +19,24 @@ INTERNAL_ERROR = 3
 def hide():
     """Takes muster out of the modules that can be found: what replaces files or the clock for tests looks through all."""
     names = [name for name in sys.modules if name.partition(".")[0] == __package__]
+    adopt_frames([sys.modules[name].__file__ for name in names])
     for name in names:
         # coverage.py skips names that begin with "<". Otherwise `--cov` without a source would measure muster, too.
         sys.modules[name].__file__ = f"<muster>/{os.path.basename(sys.modules[name].__file__)}"
     # Hypothesis would take constants from muster's file, and generate other inputs from the same seed.
     sys.modules["__main__"].__file__ = os.path.join(os.path.dirname(pytest.__file__), "__main__.py")
     return [sys.modules.pop(name) for name in names]
+
+
+def adopt_frames(files: "list[str]") -> None:
+    """Gives muster's frames to the main module. For a frame without a module, each `inspect.stack()` searches all modules."""
+    inspect.modulesbyfile.update(dict.fromkeys(files, "__main__"))
+    frame = sys._getframe()
+    while (frame := frame.f_back) is not None:
+        # Those of `runpy` have no file, and the command `pytest` lacks them.
+        file, name = frame.f_code.co_filename, frame.f_globals["__name__"]
+        for key in (file, os.path.abspath(file)):
+            inspect.modulesbyfile.setdefault(key, name)
 
 
 def run(arguments):
