@@ -5,6 +5,7 @@ Only the standard library and pytest are used. Nothing here looks at the clock o
 run: tests may have changed either.
 
     entry.py        one process from its first line to its exit code
+    disguise.py     ... which looks like that of the command pytest
     bytecode.py     loads all other modules from two files
     environment.py  the variables of the protocol; who reads a worker's variables too early
     wire.py         frames over a socket that tests cannot easily lose

@@ -1,13 +1,12 @@
 """One process from its first line to its exit code."""
 
 import atexit
-import inspect
 import os
 import sys
 
 import pytest
 
-from muster_pytest import bundle, capture, closing, environment, frozen, native, opened, pools, processes, shutdown, tracers, wire
+from muster_pytest import bundle, capture, closing, disguise, environment, frozen, native, opened, pools, processes, shutdown, tracers, wire
 from muster_pytest.plugin import Plugin
 from muster_pytest.twins import Twins
 
@@ -16,41 +15,17 @@ _exit = os._exit
 INTERNAL_ERROR = 3
 
 
-def hide():
-    """Takes muster out of the modules that can be found: what replaces files or the clock for tests looks through all."""
-    names = [name for name in sys.modules if name.partition(".")[0] == __package__]
-    adopt_frames([sys.modules[name].__file__ for name in names])
-    for name in names:
-        # coverage.py skips names that begin with "<". Otherwise `--cov` without a source would measure muster, too.
-        sys.modules[name].__file__ = f"<muster>/{os.path.basename(sys.modules[name].__file__)}"
-    # Hypothesis would take constants from muster's file, and generate other inputs from the same seed.
-    sys.modules["__main__"].__file__ = os.path.join(os.path.dirname(pytest.__file__), "__main__.py")
-    return [sys.modules.pop(name) for name in names]
-
-
-def adopt_frames(files: "list[str]") -> None:
-    """Gives muster's frames to the main module. For a frame without a module, each `inspect.stack()` searches all modules."""
-    inspect.modulesbyfile.update(dict.fromkeys(files, "__main__"))
-    frame = sys._getframe()
-    while (frame := frame.f_back) is not None:
-        # Those of `runpy` have no file, and the command `pytest` lacks them.
-        file, name = frame.f_code.co_filename, frame.f_globals["__name__"]
-        for key in (file, os.path.abspath(file)):
-            inspect.modulesbyfile.setdefault(key, name)
-
-
 def run(arguments):
     """Runs pytest with `arguments` in the role that the environment names. The exit code; a runner does not return."""
     context = environment.take()
     pools.let_sleep(context)
-    _hidden = hide()
+    _hidden = disguise.hide_modules()
+    disguise.become_command(arguments)
     tracers.forget_muster()
     if not context.one_slot:
         frozen.freeze()
     twins = Twins()
     twins.follow_arguments(arguments)
-    script = os.path.join(os.path.dirname(sys.executable), "pytest")
-    sys.argv = [script if os.path.exists(script) else "pytest", *arguments]
     plugin = Plugin(context, twins)
     # Exit handlers run in reverse order, so those of the suite come before this one.
     atexit.register(exit_quickly, plugin.watch.opened)

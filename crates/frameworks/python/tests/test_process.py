@@ -427,21 +427,3 @@ def test_a_database_that_is_only_read_survives_a_fork(suite, keeper):
     )
     (name,) = keeper.load()
     assert [keeper.fork(slot, 2).run(name)[0]["outcome"] for slot in range(2)] == ["passed"] * 2
-
-
-def test_inspect_finds_a_module_for_each_frame_without_a_search(ran):
-    runner = ran(
-        test_a="""
-        import inspect, sys, types
-        class Watched(types.ModuleType):
-            def __getattr__(self, name): raise RuntimeError("all modules are searched")
-        def modules(): return [inspect.getmodule(each.frame).__name__ for each in inspect.stack()]
-        def test_0(monkeypatch):
-            modules()
-            with monkeypatch.context() as patch:
-                patch.setitem(sys.modules, "watched", Watched("watched"))
-                names = modules()
-            assert not [name for name in names if "muster" in name]
-        """
-    )
-    assert runner.results["test_a.py::test_0"]["outcome"] == "passed", runner.output_of("test_a.py::test_0")
