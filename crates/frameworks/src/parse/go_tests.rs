@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::go_cases::FailedCases;
 use super::text::{file, find, joined, number, one_line, without_newline};
 use super::{CaseEnd, CaseOutcome, Logged, testify};
 use crate::limits::{CASE_MESSAGE_BYTES_MAX, CASE_MESSAGE_LINES_MAX, GO_MESSAGES_MAX, GO_PACKAGES_MAX, GO_TESTS_MAX};
@@ -11,6 +12,8 @@ use crate::limits::{CASE_MESSAGE_BYTES_MAX, CASE_MESSAGE_LINES_MAX, GO_MESSAGES_
 /// Indentation that `testing` gives to the first line of a logged message, and below that to its other lines.
 const LOGGED: &[u8] = b"    ";
 const LOGGED_ON: &[u8] = b"        ";
+/// gomock logs this after the messages that name the calls.
+const GOMOCK_ABORTS: &[u8] = b"aborting test due to missing call(s)";
 
 /// Tests that are running.
 #[derive(Default)]
@@ -59,6 +62,7 @@ struct Test {
     /// True if more lines of the last one can follow.
     logging: bool,
     part: testify::Part,
+    cases: FailedCases,
     panic: Option<String>,
     /// Place at which the test called the code that panicked.
     panicked_at: Option<(String, u32)>,
@@ -250,11 +254,12 @@ impl Test {
         if self.reported == Some(CaseOutcome::Failed) {
             self.explanation(line);
         }
+        self.cases.read(line);
         self.log(line);
     }
 
     fn log(&mut self, line: &[u8]) {
-        if let Some((file, line, text)) = logged(line) {
+        if let Some((file, line, text)) = logged(line).filter(|(.., text)| *text != GOMOCK_ABORTS) {
             if self.logged.len() == GO_MESSAGES_MAX {
                 self.logged.pop_front();
             }
@@ -285,7 +290,7 @@ impl Test {
         } else if self.subtest_failed {
             // Messages that the test itself logged are rarely the reason.
             end.message = "a subtest failed".into();
-        } else if !self.explain_logged(end) {
+        } else if !self.cases.explain(end) && !self.explain_logged(end) {
             let after = joined(self.after.iter().map(Vec::as_slice));
             end.message = if after.is_empty() { "failed".into() } else { after };
         }
@@ -369,102 +374,4 @@ pub(super) fn is_benchmark(id: &str) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn failed(output: &[&str]) -> (String, String, u32) {
-        let mut tests = Tests::default();
-        tests.begin("TestX");
-        for line in output {
-            tests.output(Some("TestX"), line.as_bytes());
-        }
-        let end = tests.end("TestX".into(), CaseOutcome::Failed, None);
-        (end.message, end.file, end.line)
-    }
-
-    fn wanted(message: &str, file: &str, line: u32) -> (String, String, u32) {
-        (message.into(), file.into(), line)
-    }
-
-    #[test]
-    fn what_is_logged_last_is_the_reason() {
-        let output = ["=== RUN   TestX\n", "no newline    a_test.go:4: got 1\n", "        want 2\n", "        or 3\n"];
-        assert_eq!(failed(&output), wanted("got 1; want 2; or 3", "a_test.go", 4));
-        let steps = ["    a_test.go:3: connected\n", "    a_test.go:4: no answer\n"];
-        assert_eq!(failed(&steps), wanted("no answer", "a_test.go", 4));
-        let testify =
-            ["    a_test.go:10: \n", "        \tError:      \tNot equal:\n", "        \t       \texpected: 1\n"];
-        assert_eq!(failed(&testify), wanted("Error: Not equal: expected: 1", "a_test.go", 10));
-        assert_eq!(failed(&["x.go:3: y\n", "  see a.go:4: z\n", "    .go:5: z\n"]), wanted("failed", "", 0));
-    }
-
-    #[test]
-    fn testify_gives_error_and_messages() {
-        let row = |label: &str, text: &str| format!("        \t{label:12}\t{text}\n");
-        let mut lines = vec!["    a_test.go:10: \n".to_owned(), row("Error Trace:", "/p/a_test.go:10")];
-        lines.extend(vec![row("", "\t\t\t/p/helper.go:3"); CASE_MESSAGE_LINES_MAX]);
-        lines.extend([row("Error:", "Not equal: "), row("", "expected: 1"), row("", "actual  : 2"), row("", "")]);
-        lines.extend([row("", "Diff:"), row("", "-1"), row("Test:", "TestX"), row("Messages:", "the sum")]);
-        let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-        assert_eq!(failed(&lines), wanted("Not equal: expected: 1; actual : 2; the sum", "a_test.go", 10));
-        let later = [&lines[..3], &["    a_test.go:11: got\n", "        Diff:\n"]].concat();
-        assert_eq!(failed(&later), wanted("got; Diff:", "a_test.go", 11));
-    }
-
-    #[test]
-    fn panic_is_preferred_to_log_messages() {
-        let output = [
-            "    b_test.go:4: before\n",
-            "--- FAIL: TestX (0.00s)\n",
-            "panic: assignment to entry in nil map [recovered]\n",
-            "\tpanic: assignment to entry in nil map\n",
-            "testing.tRunner.func1()\n",
-            "\t/usr/lib/go-1.19/src/testing/testing.go:1399 +0x39f\n",
-            "\t/m/b/b_test.go:5 +0xa5\n",
-            "\t/m/b/c_test.go:6 +0xa5\n",
-        ];
-        assert_eq!(failed(&output), wanted("panic: assignment to entry in nil map", "/m/b/b_test.go", 5));
-    }
-
-    #[test]
-    fn an_example_says_what_it_printed() {
-        let output = ["--- FAIL: TestX (0.00s)\n", "got:\n", "hello\n", "want:\n", "bye\n"];
-        assert_eq!(failed(&output), wanted("got: hello; want: bye", "", 0));
-    }
-
-    #[test]
-    fn parent_says_a_subtest_failed() {
-        let mut tests = Tests::default();
-        tests.begin("TestX");
-        tests.begin("TestX/a/b");
-        tests.output(Some("TestX"), b"    a_test.go:3: begins\n");
-        tests.end("TestX/a/b".into(), CaseOutcome::Failed, None);
-        assert_eq!(tests.end("TestX".into(), CaseOutcome::Failed, None).message, "a subtest failed");
-    }
-
-    #[test]
-    fn last_of_many_paused_tests_has_its_reason() {
-        let mut tests = Tests::default();
-        for number in 0..20_000 {
-            tests.begin(&format!("Test{number}"));
-            tests.set_paused(&format!("Test{number}"), true);
-        }
-        assert!(!tests.is_any_running() && tests.is_open_beside(Some("Test0")));
-        tests.set_paused("Test19999", false);
-        assert!(tests.is_running_beside(None) && !tests.is_running_beside(Some("Test19999")));
-        tests.output(Some("Test19999"), b"    a_test.go:3: wrong\n");
-        assert_eq!(tests.end("Test19999".into(), CaseOutcome::Failed, None).message, "wrong");
-        assert!(!tests.is_any_running());
-    }
-
-    #[test]
-    fn program_death_needs_running_tests() {
-        let mut tests = Tests::default();
-        tests.begin("TestX");
-        tests.output(Some("TestX"), b"panic: test timed out after 1s\n");
-        assert_eq!(tests.death().as_deref(), Some("panic: test timed out after 1s"));
-        tests.output(None, b"fatal error: x\n");
-        tests.end("TestX".into(), CaseOutcome::Passed, None);
-        assert_eq!(tests.death(), None);
-    }
-}
+mod tests;

@@ -8,6 +8,7 @@
 
 #[cfg(test)]
 mod anything;
+mod go_cases;
 mod go_note;
 mod go_tests;
 mod go_text;

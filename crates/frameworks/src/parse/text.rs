@@ -1,5 +1,6 @@
 //! Functions for short texts in ids, messages and places. All readers of this module use them.
 
+use std::borrow::Cow;
 use std::fmt::Write;
 use std::sync::LazyLock;
 
@@ -61,11 +62,15 @@ pub(super) fn one_line(bytes: &[u8]) -> String {
     text
 }
 
+/// Returns `line` without the codes for colours.
+pub(super) fn without_colours(line: &[u8]) -> Cow<'_, [u8]> {
+    COLOUR.replace_all(line, b"")
+}
+
 /// Joins lines into one, without colours. A semicolon marks the end of a line, unless the line already ends in punctuation.
 pub(super) fn joined<'a>(lines: impl IntoIterator<Item = &'a [u8]>) -> String {
     let mut text: Vec<u8> = Vec::new();
-    let lines =
-        lines.into_iter().map(|line| COLOUR.replace_all(line, b"")).filter(|line| !line.trim_ascii().is_empty());
+    let lines = lines.into_iter().map(without_colours).filter(|line| !line.trim_ascii().is_empty());
     for line in lines.take(CASE_MESSAGE_LINES_MAX) {
         let line = line.trim_ascii();
         match text.last() {
