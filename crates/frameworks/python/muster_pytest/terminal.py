@@ -150,7 +150,8 @@ def leave_summaries_of_others(config):
     for name in MUSTERS:
         setattr(reporter, name, nothing)
     reporter.short_test_summary = partial(list_expected_failures, reporter)
-    reporter._show_progress_info = False
+    # Replayed reports of several runners would make it work out a relative path for each test.
+    reporter._show_progress_info = reporter.showfspath = False
 
 
 def list_expected_failures(reporter: "pytest.TerminalReporter") -> None:
