@@ -11,7 +11,8 @@ import suites
 from made import Place
 
 COLUMNS = ("pytest", "pytest-xdist", "muster", "muster with `-n 2`")
-CONFTEST = "import os\nDATABASE = 'shop_' + os.environ.get('PYTEST_XDIST_WORKER', 'main')\n"
+WORKER = "import os\nDATABASE = 'shop_' + os.environ.get('PYTEST_XDIST_WORKER', 'main')\n"
+THREAD = "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n"
 # Loading takes 3 s, and so do all tests together.
 TESTS = """\
 import pytest, time
@@ -22,8 +23,9 @@ spend(3)
 def test_work(number): spend(0.03)
 """
 SUITES = {
-    "computing": "end = time.process_time() + seconds\n    while time.process_time() < end: pass",
-    "waiting": "time.sleep(seconds)",
+    "computing": (WORKER, "end = time.process_time() + seconds\n    while time.process_time() < end: pass"),
+    "waiting": (WORKER, "time.sleep(seconds)"),
+    "thread": (THREAD, "time.sleep(seconds)"),
 }
 
 
@@ -37,7 +39,8 @@ def main() -> None:
     muster = [place.muster, "run", "--python", str(place.python), "--slots", "2"]
     print(f"| suite | {' | '.join(COLUMNS)} |\n|{'---|' * 5}")
     for name in args.suites:
-        at = place.make(name, {"conftest.py": CONFTEST, "test_0.py": TESTS.format(SUITES[name])})
+        conftest, spend = SUITES[name]
+        at = place.make(name, {"conftest.py": conftest, "test_0.py": TESTS.format(spend)})
         print(place.row(at, (plain, [*plain, "-n2"], muster, [*muster, "--", "-n2"]), args.rounds), flush=True)
 
 

@@ -167,6 +167,18 @@ fn with_n_all_processes_load_side_by_side() {
 }
 
 #[test]
+fn with_n_a_thread_or_a_connection_starts_all_loads() {
+    let waiting = "import os, select\n\
+        def pytest_collection_modifyitems():\n    open(f'loaded{os.urandom(8).hex()}', 'w').close()\n    \
+        while sum(name.startswith('loaded') for name in os.listdir()) < 3: select.select([], [], [], 0.01)\n";
+    for (begin, said) in [(THREAD, "threads were"), ("import socket\nENDS = socket.socketpair()\n", "a connection")] {
+        let conftest = format!("{begin}{waiting}");
+        let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", TESTS)]) else { return };
+        suite.muster(&["--slots", "2", "--", "-n", "2"]).exits(1).says(COUNTS).says(said);
+    }
+}
+
+#[test]
 fn error_at_the_end_of_an_idle_runner_counts() {
     let conftest = format!("{OF_WORKERS}def pytest_sessionfinish():\n    assert WORKER != 'gw1', 'cannot drop shop'\n");
     let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", "def test_a(): pass")]) else { return };

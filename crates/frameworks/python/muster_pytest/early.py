@@ -5,14 +5,16 @@ Otherwise a suite that cannot be forked takes twice its loading time before the 
 
 from __future__ import annotations
 
+from time import monotonic
 from typing import TYPE_CHECKING
 
-from muster_pytest import forking
+from muster_pytest import forking, limits
 
 if TYPE_CHECKING:
     import pytest
 
     from muster_pytest.environment import Context
+    from muster_pytest.opened import Opened
 
 
 def is_possible(config: pytest.Config, context: Context) -> bool:
@@ -24,3 +26,19 @@ def is_possible(config: pytest.Config, context: Context) -> bool:
 def is_wanted(processes: object, context: Context, began: float) -> bool:
     """`processes` is the value of `-n`. Without it, loading in several processes at once may never have been tried."""
     return bool(processes) and not forking.is_quicker_alone(context, began)
+
+
+class Lookout:
+    """Looks for threads and connections while the suite is loaded, but not for each of its files and classes."""
+
+    def __init__(self) -> None:
+        self.due = 0.0
+
+    def reason_against_fork(self, opened: Opened) -> str:
+        began = monotonic()
+        if began < self.due:
+            return ""
+        # Not shared memory: until the suite is loaded, muster has some of its own.
+        found = forking.of_opened(opened.shared_descriptors()) or forking.of_threads()
+        self.due = began + limits.EARLY_LOOK_PAUSES * (monotonic() - began)
+        return found

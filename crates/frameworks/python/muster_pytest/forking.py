@@ -8,6 +8,7 @@ import sys
 import threading
 import warnings
 import weakref
+from collections.abc import Iterator
 from time import monotonic
 
 from muster_pytest import capture, limits, native, threads
@@ -102,9 +103,8 @@ def look_at(watch):
         return "system libraries of macOS do not survive a fork"
     if watch.readers:
         return f"the suite is loaded differently for each worker: {watch.readers[0]}"
-    shared = next(watch.opened.shared(), "")
-    if shared:
-        return f"{shared} was opened while the suite was loaded"
+    if opened := of_opened(watch.opened.shared()):
+        return opened
     if handles_children():
         return "SIGCHLD was set while the suite was loaded"
     if adopts_orphans():
@@ -114,9 +114,8 @@ def look_at(watch):
     torch = sys.modules.get("torch")
     if torch is not None and getattr(getattr(torch, "cuda", None), "is_initialized", bool)():
         return "CUDA was initialised while the suite was loaded"
-    others = [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]
-    if others:
-        return f"threads were started while the suite was loaded: {', '.join(others)}"
+    if started := of_threads():
+        return started
     if not threads.needed() and os.fork is _fork:
         return ""
     # Libraries that end their own threads before a fork (OpenBLAS does) do so now.
@@ -126,6 +125,16 @@ def look_at(watch):
         return f"a fork has failed: {error}"
     names = sorted({thread.name.decode(errors="replace") for thread in threads.lasting()})
     return f"a library has started threads while the suite was loaded: {', '.join(names[: limits.LEFT_TOLD_MAX])}" if names else ""
+
+
+def of_opened(shared: Iterator[str]) -> str:
+    first = next(shared, "")
+    return first and f"{first} was opened while the suite was loaded"
+
+
+def of_threads() -> str:
+    others = [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]
+    return f"threads were started while the suite was loaded: {', '.join(others)}" if others else ""
 
 
 def try_fork():

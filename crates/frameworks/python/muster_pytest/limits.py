@@ -149,3 +149,5 @@ BOTTLENECK_S = 5
 BOTTLENECK_SHARE = 0.5
 # Pause of a runner between two looks for the template's list of tests.
 HANDOVER_LOOK_MS = 10
+# Pause between two looks for threads and connections while the suite is loaded, as a multiple of the time of one.
+EARLY_LOOK_PAUSES = 200

@@ -59,17 +59,19 @@ class Opened:
 
     def shared(self) -> Iterator[str]:
         """What forked processes would disturb one another with, in words."""
+        yield from self.shared_descriptors()
+        if shared_memory() - self.memory_before:
+            yield "shared memory or a lock of multiprocessing"
+
+    def shared_descriptors(self) -> Iterator[str]:
         found = {}
         for descriptor in descriptors():
             known = identity(descriptor)
             if known is not None and known not in self.before and descriptor != tracker():
                 found[descriptor] = describe(descriptor, known[2])
-        if EPOLL in found.values():
-            self.loops = IdleLoops()
+        self.loops = IdleLoops() if EPOLL in found.values() else None
         renewed = self.loops.descriptors() if self.loops else set()
         yield from (what for descriptor, what in found.items() if what and descriptor not in renewed)
-        if shared_memory() - self.memory_before:
-            yield "shared memory or a lock of multiprocessing"
 
     def unshare(self) -> None:
         """In a forked process: renews idle event loops, and gives each file that the suite only reads a position of its own."""

@@ -62,6 +62,7 @@ class Plugin:
         self.whole = False
         # Runners may begin to load the suite while this process does; and they have.
         self.may_spawn = self.has_spawned = False
+        self.lookout = early.Lookout()
         self.slot_lines: list[str] = []
         if context.role == "runner":
             environment.give_slot(context)
@@ -169,6 +170,8 @@ class Plugin:
         if not (self.may_spawn and early.is_wanted(self.wishes.processes, self.context, self.began)):
             return
         watch.readers += watch.kept_folders()
+        if not (watch.against or watch.readers):
+            watch.against = self.lookout.reason_against_fork(watch.opened) or None
         if not (watch.against or watch.readers or child.announcers(session.config)):
             return
         self.may_spawn = False
