@@ -353,3 +353,54 @@ def test_fails(): open('missing')
         .says("2 selected = 1 passed + 1 failed");
     assert!(suite.sandbox.path("hung").exists());
 }
+
+/// Opens the shop once another slot has tried half of the buyers, in a way that muster cannot read from the code.
+const OPENS: &str = "\
+import os, select, signal
+
+def test_open():
+    with open('opened', 'a') as file: print(file=file)
+    while not os.path.exists('tried') or os.path.getsize('tried') < 2 * TRIES: select.select([], [], [], 0.01)
+    signal.signal(signal.SIGUSR1, signal.SIG_IGN)
+";
+
+fn buyers(count: usize, condition: &str) -> Option<Suite> {
+    let buys = format!(
+        "import os, signal, pytest\n\
+         @pytest.mark.parametrize('number', range({count}))\n\
+         def test_buy(number):\n    \
+             with open(b'tried', 'a') as file: print('x', file=file)\n    \
+             if {condition}: os.abort()\n"
+    );
+    Suite::new(&[("test_a.py", &OPENS.replace("TRIES", &(count / 2).to_string())), ("test_b.py", &buys)])
+}
+
+const IS_CLOSED: &str = "signal.getsignal(signal.SIGUSR1) != signal.SIG_IGN";
+
+#[test]
+fn crash_out_of_order_is_tried_again_in_order() {
+    // The first case has more crashes than a run has retries.
+    for (count, more) in [(50, &[][..]), (4, &["--no-fork"]), (4, &["--fail-fast"])] {
+        let Some(suite) = buyers(count, IS_CLOSED) else { return };
+        let done = suite.muster(&[&["--slots", "2"], more].concat()).exits(0);
+        done.says("flaky").says("passed in pytest's: test_b.py::test_buy[");
+        assert!(suite.sandbox.lines("opened").len() <= 5, "the crashes share their checks");
+    }
+}
+
+#[test]
+fn true_crashes_get_two_attempts_and_few_checks() {
+    let Some(suite) = buyers(12, "True") else { return };
+    suite.muster(&["--slots", "2"]).exits(1).says("13 selected = 1 passed + 12 crashed");
+    for (name, task) in suite.tasks().iter().filter(|(name, _)| name.contains("buy")) {
+        assert_eq!(task.outcomes, ["crashed", "crashed"], "{name}");
+    }
+    assert!((2..=4).contains(&suite.sandbox.lines("opened").len()));
+}
+
+#[test]
+fn crash_of_an_independent_test_is_tried_alone() {
+    let Some(suite) = buyers(2, "True") else { return };
+    suite.muster(&["--slots", "2", "--independent"]).exits(1).says("1 passed + 2 crashed");
+    assert_eq!(suite.sandbox.lines("opened").len(), 1);
+}

@@ -137,6 +137,10 @@ pub(crate) const CATCH_UP_US_MAX: u64 = 5_000_000;
 pub(crate) const RECALL_MS: u64 = 30;
 /// Number of failures of a file that checks in the listed order must confirm before further ones are final at once.
 pub(crate) const CHECKED_FAILURES_MAX: u32 = 20;
+/// Number of a run's crashes out of the listed order that are reported before their check.
+pub(crate) const CRASHES_REPORTED_MAX: usize = 3;
+/// Number of a run's checks of crashes that may crash too. Each costs a process that repeats the earlier tests.
+pub(crate) const CRASHED_CHECKS_MAX: u32 = 3;
 /// Most checks of one test after a kill. The tests of a check may kill it each time, as by running out of memory.
 pub(crate) const COMPANY_CHECKS_MAX: u32 = 3;
 /// Number of runners of a suite for each slot, after which one is replaced only if it is [`SUITE_TURN_MS`] old.

@@ -51,6 +51,8 @@ class Checks:
         self.gaps = Gaps(self.sequence, tests)
         # The last test has failed before, and this is its check.
         self.has_failed_before = False
+        # The same for a crash.
+        self.has_crashed_before = False
         # The last test has failed behind the right tests.
         self.was_in_order = False
         # Its failure before its check, and the one that counts now.
@@ -97,7 +99,11 @@ class Checks:
     def note_repeats(self, entry: Entry) -> None:
         self.repairs.inputs.note_repeats(self.sequence.positions[entry["item"]])
 
+    def is_check_of_crash(self, entry: Entry) -> bool:
+        return bool(entry.get("confirms")) and self.sequence.board.is_running(self.sequence.positions[entry["item"]])
+
     def note_start(self, entry: Entry, start_s: float) -> None:
+        self.has_crashed_before = self.is_check_of_crash(entry)
         self.sequence.add(entry["item"])
         self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.gaps.note_start(entry.get("whole_group", 0))
@@ -203,7 +209,7 @@ class Checks:
     def note_pass(self, entry: Entry, item: pytest.Item) -> None:
         if entry.get("in_order") and self.is_only_timed:
             self.journal.keep_timed(item.nodeid)
-        elif entry.get("in_order") and not entry.get("confirms") and self.has_failed_before:
+        elif entry.get("in_order") and (self.has_crashed_before if entry.get("confirms") else self.has_failed_before):
             self.journal.keep_reordered(item.nodeid, self.sequence.can_repeat_all(entry["item"]))
 
     def missing_before(self, entry: Entry) -> list[tuple[str, pytest.Item]]:
@@ -211,6 +217,8 @@ class Checks:
         if self.alone.postpones(entry) or (self.context.independent and not (entry.get("whole_group") or entry.get("confirms"))):
             return []
         only_file = self.alone.needs_only_file(entry)
+        if self.is_check_of_crash(entry):
+            self.sequence.add_sample(entry["item"])
         self.sequence.killed = {self.sequence.positions[name] for name in entry.get("killed", ()) if name in self.tests}
         missing = self.sequence.missing_before(entry["item"], entry.get("earlier_files", ()), bool(entry.get("wide")), only_file)
         return [(each, self.tests[each]) for each in missing if not isinstance(self.tests[each], Stand)]

@@ -114,6 +114,10 @@ class Sequence:
             self.unsampled.add(file)
         return file not in self.unsampled
 
+    def add_sample(self, name: str) -> None:
+        """For a test that has ended its process, which could not plan its check."""
+        self.board.planned[self.positions[name]] = self.only_worker and self.positions[name] <= limits.EARLIER_TESTS_MAX
+
     def is_sampled(self, name: str) -> bool:
         return bool(self.board.planned[self.positions[name]])
 

@@ -105,6 +105,11 @@ pub fn has_default_slots(spec: &RunnerSpec) -> bool {
     spec.env.iter().any(|variable| variable.key == DEFAULT_SLOTS)
 }
 
+/// Returns [`Suite::here`].
+pub fn is_here(spec: &RunnerSpec) -> bool {
+    spec.env.iter().any(|variable| variable.key == ONLY_WORKER)
+}
+
 /// Returns [`Suite::independent`].
 pub fn is_independent(spec: &RunnerSpec) -> bool {
     spec.env.iter().any(|variable| variable.key == INDEPENDENT)

@@ -30,6 +30,7 @@ impl Keeper {
                 if start.confirms && start.company.is_empty() && !start.isolate {
                     self.check_in_order(&mut start);
                 }
+                self.check_retry_of_crash(&mut start);
                 self.wait_for_slot(start, false);
             }
             keeper_request::Kind::Stop(stop) => self.stop(now, &stop)?,

@@ -120,10 +120,10 @@ impl Keeper {
     }
 
     /// Returns true if a shared check waits only for other runners. It comes after all other tests, unless its result
-    /// could end the run.
+    /// could end the run. A dead runner cannot say that, so it is assumed for the first crashes.
     fn is_due(&self, start: &Start) -> bool {
         let run = run_of(start);
-        let stops_early = self.runners.stop_early.contains(&run);
+        let stops_early = self.runners.stop_early.contains(&run) || self.runners.crashes.is_reported(start);
         self.runners.suites.waiting_of(run) == 0 || (stops_early && !self.has_earlier_tests(start, true))
     }
 

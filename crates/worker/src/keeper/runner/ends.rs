@@ -86,12 +86,7 @@ impl Keeper {
         }
         let (code, signal) = process.root_status();
         let how = how_it_ended(process);
-        if process.cause() == StopCause::Unspecified {
-            self.note_kill(&runner);
-            if self.is_suite(runner.run) && !(runner.stopping && runner.current.is_empty()) {
-                self.runners.killed.note(&runner, signal);
-            }
-        }
+        let is_doubtful = process.cause() == StopCause::Unspecified && self.note_death(&runner, signal);
         let (told, in_flight): (Vec<Current>, Vec<Current>) =
             std::mem::take(&mut runner.current).into_iter().partition(|current| current.told.is_some());
         for mut current in told.into_iter().filter(|_| !process.is_forsaken()) {
@@ -116,6 +111,10 @@ impl Keeper {
         let alone = in_flight.len() == 1;
         let in_test = !in_flight.is_empty() && !process.is_forsaken() && process.cause() != StopCause::Fenced;
         for current in in_flight.into_iter().filter(|_| !process.is_forsaken()) {
+            if is_doubtful {
+                self.doubt_crash(current.start)?;
+                continue;
+            }
             let innocent = if alone { None } else { innocent(process, &current) };
             let is_libtest = self.program(&current.start).is_some_and(|program| program.dialect == "libtest");
             let mut exited = crashed(process, &runner, current, is_libtest);
@@ -144,6 +143,16 @@ impl Keeper {
         self.fall_back_to_template(&run_id, now);
         self.finish_template(now, &run_id);
         Ok(())
+    }
+
+    /// Notes the end of a runner that muster has not stopped. Returns true if its test is checked before it has a result.
+    fn note_death(&mut self, runner: &Runner, signal: u32) -> bool {
+        self.note_kill(runner);
+        if !self.is_suite(runner.run) || (runner.stopping && runner.current.is_empty()) {
+            return false;
+        }
+        self.runners.killed.note(runner, signal);
+        signal != libc::SIGKILL.unsigned_abs() && self.note_crash(runner)
     }
 
     fn ended_between_tests(&mut self, runner: &Runner, process: &Attempt) {

@@ -9,6 +9,7 @@ mod backlog;
 mod catch_up;
 mod choose;
 mod control;
+mod crashes;
 mod doubt;
 mod early;
 mod elsewhere;
@@ -69,6 +70,7 @@ pub(super) struct Runners {
     checked: doubt::Checked,
     suspects: Suspects,
     killed: killed::Killed,
+    crashes: crashes::Crashes,
     pub(super) interrupted: interrupted::Interrupted,
     pub(super) suites: Suites,
 }
@@ -117,6 +119,7 @@ impl Runners {
         self.with_locks.remove(&run);
         self.suspects.forget(run);
         self.killed.forget(run);
+        self.crashes.forget(run);
         self.interrupted.forget(run);
         self.checked.forget(run);
         self.groups_that_go_on.retain(|(of, _)| *of != run);

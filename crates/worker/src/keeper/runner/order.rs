@@ -24,7 +24,7 @@ pub(super) struct CatchUp {
     /// Index and file of the last test that the runner has begun.
     last: Option<(u32, String)>,
     /// The order as far as the keeper has seen it.
-    seen: Ordered,
+    pub(super) seen: Ordered,
     /// The order from the runner's last `want`; `None` if it has got more tests since then.
     pub(super) said: Option<Ordered>,
     /// Index of the last test that it will probably check; 0 if there is none.

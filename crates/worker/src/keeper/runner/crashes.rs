@@ -1,0 +1,93 @@
+//! Tests of a suite that crashed out of the listed order. They may need an earlier test, as a widget of Qt needs its
+//! application. So they are checked in that order.
+//!
+//! The first crashes of a run are reported, so that a rare one is never hidden. Their retry is their check.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use muster_frameworks::pytest;
+use muster_frameworks::runner_protocol::Ordered;
+use muster_proto::v1::{KeeperStarted, Start, keeper_event};
+
+use super::super::state::Keeper;
+use super::process::Runner;
+use super::waiting::run_of;
+use crate::limits::{CRASHED_CHECKS_MAX, CRASHES_REPORTED_MAX};
+
+/// The crashes of one run.
+#[derive(Default)]
+struct OfRun {
+    /// Tests whose crash was reported, and whether their retry is still to come.
+    reported: BTreeMap<String, bool>,
+    /// Tokens of the attempts that are checks.
+    checks: BTreeSet<u64>,
+    /// Number of checks that have crashed too.
+    confirmed: u32,
+}
+
+/// Crashes by run.
+#[derive(Default)]
+pub(super) struct Crashes(BTreeMap<u64, OfRun>);
+
+impl Crashes {
+    pub(super) fn is_reported(&self, start: &Start) -> bool {
+        self.0.get(&run_of(start)).is_some_and(|crashes| crashes.reported.contains_key(&start.item))
+    }
+
+    pub(super) fn forget(&mut self, run: u64) {
+        self.0.remove(&run);
+    }
+}
+
+impl Keeper {
+    /// Notes that this runner of a suite has crashed. Returns true if its test must not get a result before a check.
+    pub(super) fn note_crash(&mut self, runner: &Runner) -> bool {
+        let Some(current) = runner.current.front().filter(|current| !current.revoked) else { return false };
+        let start = &current.start;
+        let is_doubtful = runner.catch_up.seen != Ordered::Suite && !start.isolate && self.checks_order(runner.run);
+        let crashes = self.runners.crashes.0.entry(runner.run).or_default();
+        crashes.confirmed += u32::from(crashes.checks.remove(&start.token));
+        if crashes.confirmed >= CRASHED_CHECKS_MAX {
+            for token in std::mem::take(&mut crashes.checks) {
+                self.runners.doubtful.remove(&(runner.run, token));
+            }
+            return false;
+        }
+        if is_doubtful && crashes.reported.len() < CRASHES_REPORTED_MAX {
+            crashes.reported.insert(start.item.clone(), true);
+            return false;
+        }
+        is_doubtful
+    }
+
+    /// Returns true if the order of the run's tests may matter, and can differ from the listed one. On a cluster, a
+    /// check would repeat tests that have crashed on other workers.
+    fn checks_order(&self, run: u64) -> bool {
+        let spec = self.contexts.get(&run).and_then(Option::as_ref).and_then(|context| context.told().runner.as_ref());
+        !self.is_whole(run) && spec.is_some_and(|spec| pytest::is_here(spec) && !pytest::is_independent(spec))
+    }
+
+    /// Queues a crashed attempt for its check. That uses no retry, of which a run has few.
+    pub(super) fn doubt_crash(&mut self, mut start: Start) -> io::Result<()> {
+        let doubtful = KeeperStarted { token: start.token, doubtful: true, ..KeeperStarted::default() };
+        self.check_crash(&mut start);
+        self.queue.push_back(start);
+        self.link.push(keeper_event::Kind::Started(doubtful))
+    }
+
+    /// Makes an attempt a check, if it is the retry of a reported crash.
+    pub(in super::super) fn check_retry_of_crash(&mut self, start: &mut Start) {
+        let Some(crashes) = self.runners.crashes.0.get_mut(&run_of(start)) else { return };
+        if crashes.reported.get_mut(&start.item).is_some_and(std::mem::take) && crashes.confirmed < CRASHED_CHECKS_MAX {
+            self.check_crash(start);
+        }
+    }
+
+    fn check_crash(&mut self, start: &mut Start) {
+        // The check includes the files that may have caused the crash, so its pass is final.
+        (start.isolate, start.confirms, start.has_passed) = (true, true, true);
+        self.runners.crashes.0.entry(run_of(start)).or_default().checks.insert(start.token);
+        self.run_alone(run_of(start), start.token);
+    }
+}
