@@ -404,3 +404,15 @@ fn crash_of_an_independent_test_is_tried_alone() {
     suite.muster(&["--slots", "2", "--independent"]).exits(1).says("1 passed + 2 crashed");
     assert_eq!(suite.sandbox.lines("opened").len(), 1);
 }
+
+/// Alone, the check of that failure would repeat only its file.
+#[test]
+fn crash_is_checked_in_order_behind_a_collision() {
+    let Some(suite) = buyers(2, IS_CLOSED) else { return };
+    suite.sandbox.write("test_a2.py", "def test_port(): raise OSError(98, 'Address already in use')\n");
+    let in_order =
+        "def pytest_collection_modifyitems(items):\n    for item in items[:2]: item.add_marker('xdist_group')\n";
+    suite.sandbox.write("conftest.py", in_order);
+    let done = suite.muster(&["--slots", "2"]).exits(1);
+    done.says("flaky + 1 failed\n").says("passed in pytest's: test_b.py::test_buy[");
+}

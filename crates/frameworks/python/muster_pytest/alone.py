@@ -42,8 +42,9 @@ class Alone:
 
     @cached_property
     def last_out_of_order(self) -> int:
-        """The position of the last failure whose check needs earlier files. Those of this process were known before it began."""
-        return max((position for position, flags in enumerate(self.sequence.board.doubted) if flags and not flags & IN_ORDER), default=-1)
+        """The position of the last failure or crash whose check needs earlier files. Those of this process were known before it began."""
+        board = self.sequence.board
+        return max((at for at, flags in enumerate(board.doubted) if (flags and not flags & IN_ORDER) or board.is_running(at)), default=-1)
 
     def is_first_check(self, entry: dict[str, Any]) -> bool:
         is_other = entry.get("wide") or entry.get("catches_up") or entry.get("confirms") or not entry.get("in_order")
