@@ -179,6 +179,14 @@ fn with_n_a_thread_or_a_connection_starts_all_loads() {
 }
 
 #[test]
+fn slow_second_load_names_its_cure() {
+    let conftest =
+        format!("{THREAD}def pytest_configure(config): config.pluginmanager.get_plugin('muster').began -= 600\n");
+    let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", TESTS)]) else { return };
+    suite.muster(&["--slots", "2"]).exits(1).says("-- -n auto can save up to 6");
+}
+
+#[test]
 fn error_at_the_end_of_an_idle_runner_counts() {
     let conftest = format!("{OF_WORKERS}def pytest_sessionfinish():\n    assert WORKER != 'gw1', 'cannot drop shop'\n");
     let Some(suite) = Suite::new(&[("conftest.py", &conftest), ("test_a.py", "def test_a(): pass")]) else { return };

@@ -28,6 +28,14 @@ def is_wanted(processes: object, context: Context, began: float) -> bool:
     return bool(processes) and not forking.is_quicker_alone(context, began)
 
 
+def advice(began: float) -> str:
+    """Ends the sentence about a suite that the runners will load only now. Empty if that is quick."""
+    seconds = monotonic() - began
+    if seconds < limits.BOTTLENECK_S:
+        return ""
+    return f". If the suite works with pytest-xdist, -- -n auto can save up to {seconds:.0f} s"
+
+
 class Lookout:
     """Looks for threads and connections while the suite is loaded, but not for each of its files and classes."""
 

@@ -332,6 +332,8 @@ class Plugin:
         for problem in problems:
             listener.send(problem)
         message = {"type": "done", "items": len(tests), "problems": len(problems), "deselected": listing.deselected}
+        if why and not self.wishes.processes and early.is_possible(session.config, self.context):
+            why += early.advice(self.began)
         listener.finish({**message, "fork": not (failed or why), "why": why})
 
     def join(self, session):
