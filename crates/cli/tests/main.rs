@@ -39,6 +39,7 @@ mod pytest_output;
 mod pytest_process_limit;
 mod pytest_reload;
 mod pytest_snapshots;
+mod pytest_teardowns;
 mod quarantined_tests;
 mod remote_output;
 mod remote_workers;

@@ -77,6 +77,7 @@ run: tests may have changed either.
     repairs.py      ... and which count although the check has passed
     inputs.py       ... because a later test has changed a file
     tree.py         ... and the files that are searched for that
+    teardowns.py    ... and teardowns of fixtures whose tests were divided
     gaps.py         which skips are checked
     repeater.py     runs the earlier tests for a check
     attempts.py     ... without recording them again

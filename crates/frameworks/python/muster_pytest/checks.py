@@ -90,7 +90,15 @@ class Checks:
 
     def note_spared(self, entry: Entry, item: pytest.Item, result: Result) -> None:
         self.forget(self.sequence.positions[entry["item"]])
-        self.journal.keep_confirmed(reordered.signature(item.nodeid, result))
+        if result["outcome"] == "failed":
+            self.journal.keep_confirmed(reordered.signature(item.nodeid, result))
+        else:
+            self.journal.keep_reordered(item.nodeid, behind_all=False)
+
+    def tests_at(self, positions: set[int]) -> list[tuple[str, pytest.Item]]:
+        """In listed order, and without those that have ended their process."""
+        names = (self.sequence.names[position] for position in sorted(positions) if not self.sequence.board.is_running(position))
+        return [(name, self.tests[name]) for name in names if not isinstance(self.tests[name], Stand)]
 
     def forget(self, position: int) -> None:
         self.sequence.board.doubted[position] = 0

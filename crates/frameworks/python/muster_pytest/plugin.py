@@ -395,8 +395,9 @@ class Plugin:
         if self.runner is not None:
             self.runner.note_report(report)
 
-    def pytest_exception_interact(self, call, report):
+    def pytest_exception_interact(self, node, call, report):
         if self.runner is not None:
+            self.runner.teardowns.note(node, call)
             elsewhere.note(call, report)
             timing.note(call, report)
             contacts.note(call, report, self.runner.used_before)

@@ -28,9 +28,13 @@ class Repeater:
         return Watchdog()
 
     def run_before(self, entry: Entry, item: pytest.Item) -> None:
+        before = self.runner.checks.missing_before(entry)
+        self.runner.checks.note_repeats(entry)
+        self.run(entry, before, item)
+
+    def run(self, entry: Entry, before: list[tuple[str, pytest.Item]], item: pytest.Item | None) -> bool:
+        """`item` comes next. False if some tests were left out."""
         runner, option = self.runner, self.runner.config.option
-        before = runner.checks.missing_before(entry)
-        runner.checks.note_repeats(entry)
         # Until its result is sent, the time limit of the last test runs on.
         runner.connection.flush()
         runner.tear_down_before(before[0][1] if before else item)
@@ -39,18 +43,20 @@ class Repeater:
         style, option.tbstyle = getattr(option, "tbstyle", "auto"), "no"
         printed = runner.stdio.size()
         with self.records.paused():
-            self.repeat(entry, before, item)
+            is_complete = self.repeat(entry, before, item)
         capture.flush()
         runner.stdio.truncate(printed)
         option.tbstyle, runner.owed, runner.reports = style, owed, []
+        return is_complete
 
-    def repeat(self, entry: Entry, before: list[tuple[str, pytest.Item]], item: pytest.Item) -> None:
+    def repeat(self, entry: Entry, before: list[tuple[str, pytest.Item]], item: pytest.Item | None) -> bool:
         """Leaves out the rest if that takes too long."""
         runner, limit_s = self.runner, self.runner.checks.seconds_before(entry)
-        began = _monotonic()
+        began, is_complete = _monotonic(), True
         self.watchdog.start(limit_s + limits.BEFORE_ONE_S, runner.words.descriptor)
         for (name, test), following in zip(before, [*(test for _, test in before[1:]), item]):
             if _monotonic() > began + limit_s or runner.gave_way:
+                is_complete = False
                 break
             if entry.get("timeout_ms"):
                 own_s = max(entry["timeout_ms"] / 1000, limits.BEFORE_LIMIT_S_MIN)
@@ -61,6 +67,8 @@ class Repeater:
                 runner.run_protocol(test, following)
             except runner.endings as ending:
                 runner.cut_short(test, ending)
+                is_complete = False
             runner.checks.sequence.restore(name, seconds)
         runner.checks.times.repeated_s += _monotonic() - began
         self.watchdog.stop()
+        return is_complete

@@ -21,6 +21,7 @@ from muster_pytest.ports import Ports
 from muster_pytest.repeater import Repeater
 from muster_pytest.setups import Setups
 from muster_pytest.shown import Shown
+from muster_pytest.teardowns import DOUBT, Teardowns
 from muster_pytest.unrestored import Unrestored
 
 _exit, _environ, _monotonic = os._exit, os.environ, time.monotonic
@@ -36,6 +37,9 @@ def broken(why):
 
 class Runner:
     """One per process. `tests` are the listed tests by name."""
+
+    # It runs all tests of the suite.
+    is_whole = False
 
     def __init__(self, session, context, tests, kept):
         self.session = session
@@ -92,7 +96,7 @@ class Runner:
         self.pools = pools.Share(context)
         self.unrestored = Unrestored()
         self.has_siblings = context.slots > 1
-        self.repeater = Repeater(self)
+        self.repeater, self.teardowns = Repeater(self), Teardowns(self)
         self.words = self.captured = self.allure = self.shown = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
@@ -221,9 +225,10 @@ class Runner:
             self.pools.before_test(entry)
         self.has_others, self.gave_way = bool(entry.get("others")), False
         is_check = entry.get("in_order") and test is not None
-        spared = is_check and self.checks.spared(entry)
+        spared = is_check and (self.teardowns.check(entry) or self.checks.spared(entry))
         if is_check and not spared:
             self.run_before(entry, test)
+        if is_check:
             self.used = usage.now()
         self.token = entry["token"]
         self.connection.queue({"type": "start", "token": self.token})
@@ -299,8 +304,8 @@ class Runner:
             self.leave()
             return {"outcome": "elsewhere"}, ""
         if instead := self.checks.instead(entry):
-            return instead, ""
-        note, has_exited = "", False
+            return instead | (DOUBT if self.teardowns.waiting(entry)[1] else {}), ""
+        note, has_exited, self.teardowns.failed = "", False, set()
         if self.checks.sequence.has_torn_down and not self.session._setupstate.stack:
             self.checks.sequence.note_no_fixtures(entry["item"])
         self.checks.note_start(entry, self.setups.seconds)
@@ -330,7 +335,7 @@ class Runner:
             collided = collided or self.ports.may_have_collided() or any(copy.may_disturb(item) for copy in self.copies)
             collided = collided or self.pools.was_limited
         self.checks.note_end(entry, result, _monotonic() - began, self.setups.seconds)
-        if not has_exited:
+        if not has_exited and (note or not self.teardowns.doubt(entry, result, self.reports)):
             self.checks.judge(entry, item, result, collided or has_contact, _monotonic() - began)
         self.checks.record(result, self.reports, _monotonic() - began, collided)
         if note:
@@ -433,6 +438,7 @@ class Runner:
         following = Following(self, item)
         call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(following), "teardown")
         if call.excinfo is not None:
+            self.teardowns.note(item, call)
             self.note_report(pytest.TestReport.from_item_and_call(item, call))
 
     def tear_down_before(self, item):

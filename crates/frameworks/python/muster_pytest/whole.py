@@ -48,6 +48,7 @@ class NoJournal:
 class WholeSession(Runner):
     """Executes tests in pytest's own session."""
 
+    is_whole = True
     # A new process checks a failure and runs the other tests. Only its end counts.
     is_replaced = False
 

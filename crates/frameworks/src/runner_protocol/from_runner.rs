@@ -168,6 +168,9 @@ pub struct TestResult {
     /// The check of the doubtful test has repeated too few tests, so it needs a second one.
     #[serde(default, skip_serializing_if = "is_default")]
     pub widens: bool,
+    /// Only the teardown of a shared fixture has failed, and the check of the doubtful test repeats later tests too.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub early_teardown: bool,
     /// The failure of the doubtful test may end the run, so later tests wait for its check.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_stop: bool,

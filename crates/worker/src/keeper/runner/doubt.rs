@@ -94,9 +94,10 @@ impl Keeper {
     }
 
     fn are_checked_together(&self, one: &Start, other: &Start) -> bool {
-        let both = self.shares_check(one).zip(self.shares_check(other)).filter(|_| run_of(one) == run_of(other));
+        let check_of = |start: &Start| self.runners.doubtful.get(&(run_of(start), start.token));
+        let both = check_of(one).zip(check_of(other)).filter(|_| run_of(one) == run_of(other));
         let is_alike = scope_of(one) == scope_of(other) && one.has_passed == other.has_passed;
-        both.is_some_and(|shares| shares == (true, true) || is_alike)
+        both.is_some_and(|(a, b)| a.runs_later_tests == b.runs_later_tests && ((a.shared && b.shared) || is_alike))
     }
 
     pub(super) fn runners_of(&self, run: u64) -> impl Iterator<Item = &Runner> {

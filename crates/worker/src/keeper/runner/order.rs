@@ -16,6 +16,15 @@ pub(super) struct Check {
     pub(super) needs_process: bool,
     /// True for the second check of a test.
     pub(super) wide: bool,
+    /// True if the check repeats later tests too. No other kind can share its process.
+    pub(super) runs_later_tests: bool,
+}
+
+impl Check {
+    /// Returns true if this check may follow that one. A test gets each kind only once.
+    pub(super) fn is_wider_than(self, before: Self) -> bool {
+        !before.runs_later_tests && (self.runs_later_tests || (self.wide && !before.wide))
+    }
 }
 
 /// Tracks if a runner has run its tests in the listed order.

@@ -276,9 +276,13 @@ impl Keeper {
         let has_caught_up = slot.runner.as_mut().is_some_and(|runner| runner.catch_up.tokens.remove(&result.token));
         let needs_process =
             result.collided || has_caught_up || current.start.confirms || !self.is_of_suite(&current.start);
-        let check =
-            Check { shared: result.shares_check, needs_process: needs_process || result.widens, wide: result.widens };
-        let is_wider = |before: Check| check.wide && !before.wide;
+        let check = Check {
+            shared: result.shares_check,
+            needs_process: needs_process || result.widens,
+            wide: result.widens,
+            runs_later_tests: result.early_teardown,
+        };
+        let is_wider = |before| check.is_wider_than(before);
         if result.doubtful && !current.revoked && self.runners.doubtful.insert(test, check).is_none_or(is_wider) {
             self.runners.stop_early.extend(result.may_stop.then_some(test.0));
             self.drop_printed(slot_number, result);

@@ -1,0 +1,57 @@
+//! Teardowns of fixtures whose tests run in several processes. Their results are those of pytest.
+
+use crate::support::suite::Suite;
+
+/// The second test waits until the last one has run in another process. Bytes hide that file from muster's search.
+const TESTS: &str = "\
+import os, select, pytest
+
+def test_first(shop): shop.open()
+
+def test_waits(shop):
+    while not os.path.exists('late'): select.select([], [], [], 0.01)
+
+@pytest.mark.parametrize('number', range(12))
+def test_look(shop, number): pass
+
+def test_last(shop):
+    shop.close()
+    open(b'late', 'w').close()
+";
+
+/// `teardown` is one line of Python.
+fn shop(scope: &str, teardown: &str) -> Option<Suite> {
+    let conftest = format!(
+        "import pytest\nfrom unittest import mock\n@pytest.fixture(scope='{scope}')\n\
+         def shop():\n    shop = mock.Mock()\n    yield shop\n    {teardown}\n"
+    );
+    Suite::new(&[("conftest.py", &conftest), ("test_a.py", TESTS)])
+}
+
+fn failed(suite: &Suite) -> Vec<String> {
+    suite.tasks().into_iter().filter(|(_, task)| task.outcomes != ["passed"]).map(|(name, _)| name).collect()
+}
+
+#[test]
+fn teardown_may_need_tests_of_other_slots() {
+    let (last, both) = ("shop.close.assert_called()", "shop.close.assert_called(); shop.open.assert_called()");
+    for (scope, teardown, more) in [("module", last, "-q"), ("session", both, "-q"), ("module", both, "-x")] {
+        let Some(suite) = shop(scope, teardown) else { return };
+        let done = suite.muster(&["--slots", "2", "--junit", "junit.xml", "--", more]).exits(0);
+        done.says("15 selected = 15 passed").says("passed in pytest's: test_a.py::");
+        assert!(!suite.sandbox.read("junit.xml").contains("AssertionError"));
+    }
+}
+
+#[test]
+fn broken_teardown_fails_only_the_last_test() {
+    let Some(suite) = shop("module", "raise OSError('no door')") else { return };
+    suite.muster(&["--slots", "2"]).exits(1).says("no door");
+    assert_eq!(failed(&suite), ["test_a.py::test_last"]);
+}
+
+#[test]
+fn teardown_that_an_early_test_breaks_still_fails() {
+    let Some(suite) = shop("session", "shop.open.assert_not_called()") else { return };
+    suite.muster(&["--slots", "2"]).exits(1).says("15 selected = 14 passed + 1 failed").says("not have been called");
+}

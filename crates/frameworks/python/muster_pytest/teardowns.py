@@ -1,0 +1,133 @@
+"""Checks a failed teardown of a fixture whose tests were divided among processes.
+
+It may need what another part has done, as in `mock.assert_called()`. So one process repeats all tests of the fixture, also the
+later ones. If the teardown fails then, too, it counts once: for the last test that has met it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any
+
+import pytest
+from _pytest.fixtures import FixtureDef
+
+from muster_pytest import limits
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from muster_pytest.checks import Entry, Result
+
+# The name of a fixture, and that of its class or file. The latter is empty for wider scopes.
+Key = tuple[str, str]
+# Stands for any error that is not of a shared fixture.
+OTHER: Key = ("", "")
+# Attribute of a failure that waits for this check.
+MARK = "muster_fixtures"
+DOUBT = {"doubtful": True, "shares_check": True, "collided": True, "early_teardown": True}
+FINISH = FixtureDef.finish.__code__
+
+
+def fixtures_in(error: BaseException, around: Any = None) -> Iterator[Any]:
+    """The fixture whose teardown has raised each error; None if there is none."""
+    trace = error.__traceback__
+    while trace is not None:
+        around = trace.tb_frame.f_locals["self"] if trace.tb_frame.f_code is FINISH else around
+        trace = trace.tb_next
+    if type(error).__name__ in ("ExceptionGroup", "BaseExceptionGroup"):
+        for part in getattr(error, "exceptions", ()):
+            yield from fixtures_in(part, around)
+    else:
+        yield around
+
+
+def key_of(fixture: Any, item: pytest.Item) -> Key:
+    if fixture is None or fixture.scope == "function":
+        return OTHER
+    if fixture.scope in ("package", "session"):
+        return fixture.argname, ""
+    node = item.getparent(pytest.Module if fixture.scope == "module" else pytest.Class)
+    return OTHER if node is None else (fixture.argname, node.nodeid)
+
+
+class Teardowns:
+    """One for each runner."""
+
+    def __init__(self, runner: Any) -> None:
+        self.runner = runner
+        # The fixtures whose teardown has failed since the last test or repetition began.
+        self.failed: set[Key] = set()
+        # Whether each fixture that was checked here has failed again.
+        self.verdicts: dict[Key, bool] = {}
+        self.users: dict[Key, list[int]] = {}
+        # The last test of this process that waits for each fixture.
+        self.last: dict[Key, int] = defaultdict(int)
+
+    def note(self, item: pytest.Item, call: pytest.CallInfo[object]) -> None:
+        """Call for each exception of a test."""
+        if call.when == "teardown" and call.excinfo is not None:
+            self.failed.update(key_of(fixture, item) for fixture in fixtures_in(call.excinfo.value))
+
+    def users_of(self, keys: Iterable[Key]) -> set[int]:
+        """All tests of a class or file count, because one may ask for the fixture only while it runs."""
+        for name, node in set(keys) - self.users.keys():
+            self.users[name, node] = [
+                position
+                for position, test in enumerate(self.runner.tests.values())
+                if (test.nodeid.startswith(f"{node}::") if node else name in getattr(test, "fixturenames", ()))
+            ]
+        return {position for key in keys for position in self.users[key]}
+
+    def doubt(self, entry: Entry, result: Result, reports: list[pytest.TestReport]) -> bool:
+        """Marks the failure of the last test, if only such a teardown has failed."""
+        checks, context, keys = self.runner.checks, self.runner.context, self.failed
+        failures = [report for report in reports if report.failed]
+        if not keys or OTHER in keys or [report.when for report in failures] != ["teardown"] or not self.can_check(entry):
+            return False
+        users = self.users_of(keys)
+        is_divided = any(checks.sequence.names[position] not in checks.sequence.ran for position in users)
+        if not is_divided or checks.sequence.board.estimate(users) > limits.BEFORE_S:
+            return False
+        setattr(failures[0], MARK, sorted(keys))
+        result.update(DOUBT, may_stop=bool(context.failures_max))
+        return True
+
+    def can_check(self, entry: Entry) -> bool:
+        runner, repairs = self.runner, self.runner.checks.repairs
+        may_be_repaired = runner.checks.is_repaired or (runner.checks.has_failed_before and repairs.found)
+        # Allure would lack a test that does not run again.
+        is_off = runner.is_whole or runner.context.independent or runner.config.pluginmanager.hasplugin("allure_listener")
+        return bool(repairs.directory) and not (is_off or may_be_repaired or entry.get("confirms"))
+
+    def waiting(self, entry: Entry) -> tuple[list[pytest.TestReport], list[Key]]:
+        """The kept reports of a test that waits for this check, and its fixtures."""
+        checks = self.runner.checks
+        position = checks.sequence.positions.get(entry["item"])
+        reports = checks.repairs.kept(position) if position is not None and checks.sequence.board.doubted[position] else []
+        keys = [key for report in reports for key in vars(report).pop(MARK, ())]
+        return reports if keys else [], keys
+
+    def check(self, entry: Entry) -> list[pytest.TestReport]:
+        """The reports that count for the test. Empty if it waits for another kind of check."""
+        reports, keys = self.waiting(entry)
+        if not self.verdicts.keys() >= set(keys):
+            self.repeat(entry)
+        position = self.runner.checks.sequence.positions[entry["item"]]
+        if not any(self.verdicts[key] and self.last[key] <= position for key in keys):
+            for report in (report for report in reports if report.failed):
+                report.outcome, report.longrepr = "passed", None
+        return reports
+
+    def repeat(self, entry: Entry) -> None:
+        """One pass serves all tests that this process has got. If it is cut short, their failures count."""
+        sequence = self.runner.checks.sequence
+        for each in (entry, *self.runner.given):
+            for key in self.waiting(each)[1]:
+                self.last[key] = max(self.last[key], sequence.positions[each["item"]])
+        keys = self.last.keys() - self.verdicts.keys()
+        positions = self.users_of(keys) | {self.last[key] for key in keys}
+        positions.update(map(sequence.positions.__getitem__, sequence.repeated(0, sequence.names[max(positions)])))
+        self.failed = set()
+        is_complete = self.runner.repeater.run(entry, self.runner.checks.tests_at(positions), None)
+        self.verdicts.update({key: key in self.failed or not is_complete for key in keys})
