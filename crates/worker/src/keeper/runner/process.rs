@@ -144,6 +144,8 @@ pub(crate) struct Runner {
     pub(super) takes: u32,
     /// Time since which the runner delays a teardown until it knows its next test.
     pub(super) holds_since_ms: Option<u64>,
+    /// Time when it last got the answer for such a teardown.
+    pub(super) hold_ended_ms: u64,
     /// Group of the last test that was handed over.
     pub(super) group: u32,
     /// Position of that test in the listing.

@@ -32,7 +32,8 @@ impl Keeper {
             (self.is_near_the_end(runner.run) || !runner.wanted_back.is_empty() || self.slots.iter().any(is_idle))
                 && !self.is_whole(runner.run)
                 && !self.another_has_torn_down(runner);
-        helps.then_some(current.started_us / 1_000 + RECALL_MS)
+        // A teardown that has just got its answer keeps fixtures for the next test, which is about to begin.
+        helps.then_some((current.started_us / 1_000).max(runner.hold_ended_ms) + RECALL_MS)
     }
 
     /// Returns true if a runner would have to set up the fixtures of its session a second time to help this one.

@@ -193,6 +193,7 @@ impl Keeper {
             return;
         };
         if runner.holds_since_ms.take().is_some() {
+            runner.hold_ended_ms = now.monotonic_ms;
             for current in &mut runner.current {
                 current.until_ms = current.until_ms.map(|_| now.monotonic_ms.saturating_add(current.start.timeout_ms));
             }
