@@ -55,3 +55,12 @@ fn teardown_that_an_early_test_breaks_still_fails() {
     let Some(suite) = shop("session", "shop.open.assert_not_called()") else { return };
     suite.muster(&["--slots", "2"]).exits(1).says("15 selected = 14 passed + 1 failed").says("not have been called");
 }
+
+/// pytest tears such a fixture down in the setup of the first test with the next parameter.
+#[test]
+fn teardown_between_parameters_still_fails() {
+    let Some(suite) = shop("module", "shop.open.assert_not_called() if request.param == 1 else None") else { return };
+    let conftest = suite.sandbox.read("conftest.py").replace("'module'", "'module', params=[1, 2]");
+    suite.sandbox.write("conftest.py", conftest.replace("shop():", "shop(request):"));
+    suite.muster(&["--slots", "2"]).exits(1).says("not have been called");
+}

@@ -228,6 +228,7 @@ class Runner:
         spared = is_check and (self.teardowns.check(entry) or self.checks.spared(entry))
         if is_check and not spared:
             self.run_before(entry, test)
+            spared = self.teardowns.failed_setup(entry)
         if is_check:
             self.used = usage.now()
         self.token = entry["token"]

@@ -58,6 +58,8 @@ class Teardowns:
         self.runner = runner
         # The fixtures whose teardown has failed since the last test or repetition began.
         self.failed: set[Key] = set()
+        # Those that have failed between two parameters, in repeated tests.
+        self.between: set[Key] = set()
         # Whether each fixture that was checked here has failed again.
         self.verdicts: dict[Key, bool] = {}
         self.users: dict[Key, list[int]] = {}
@@ -65,9 +67,19 @@ class Teardowns:
         self.last: dict[Key, int] = defaultdict(int)
 
     def note(self, item: pytest.Item, call: pytest.CallInfo[object]) -> None:
-        """Call for each exception of a test."""
-        if call.when == "teardown" and call.excinfo is not None:
-            self.failed.update(key_of(fixture, item) for fixture in fixtures_in(call.excinfo.value))
+        """Call for each exception of a test. A fixture with parameters is also torn down in a setup."""
+        if call.excinfo is not None:
+            keys = {key_of(fixture, item) for fixture in fixtures_in(call.excinfo.value)}
+            self.failed |= keys
+            if call.when == "setup" and self.runner.item is None:
+                self.between |= keys - {OTHER}
+
+    def failed_setup(self, entry: Entry) -> list[pytest.TestReport]:
+        """The reports of a failed setup, if repeated tests have met such a teardown too. In another process, they may have passed."""
+        checks = self.runner.checks
+        position = checks.sequence.positions[entry["item"]]
+        reports = checks.repairs.kept(position) if position in self.users_of(self.between) else []
+        return reports if any(report.failed and report.when == "setup" for report in reports) else []
 
     def users_of(self, keys: Iterable[Key]) -> set[int]:
         """All tests of a class or file count, because one may ask for the fixture only while it runs."""
