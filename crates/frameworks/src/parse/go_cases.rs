@@ -23,7 +23,7 @@ pub(super) struct FailedCases {
     at: At,
     names: Vec<String>,
     count: usize,
-    /// Of the first case.
+    /// File and line of the first failed case.
     place: Option<(String, u32)>,
     /// True once a summary shows that the lines are from one of these libraries.
     is_summed_up: bool,

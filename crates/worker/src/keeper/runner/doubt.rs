@@ -121,7 +121,7 @@ impl Keeper {
     }
 
     /// Returns true if a shared check waits only for other runners. It comes after all other tests, unless its result
-    /// could end the run. A dead runner cannot say that, so it is assumed for the first crashes.
+    /// could end the run. The first crashes count as such results, because a dead runner sends no `may_stop`.
     fn is_due(&self, start: &Start) -> bool {
         let run = run_of(start);
         let stops_early = self.runners.stop_early.contains(&run) || self.runners.crashes.is_reported(start);
