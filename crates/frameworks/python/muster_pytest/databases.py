@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from muster_pytest import gathering, limits, sqlite_files
+from muster_pytest import gathering, limits, servers, sqlite_files
 from muster_pytest.drivers import SQLITE
 from muster_pytest.outcome import first_line
 from muster_pytest.peers import ANY_DATABASE, DATABASES
@@ -99,13 +99,19 @@ class Databases:
         if self.in_aware_setup and (database.kind, database.name) in FOR_MAINTENANCE:
             self.allowed.add(database)
             return
+        if self.in_aware_setup and database.kind == servers.OTHER:
+            # It may only wait until the server of its database is up.
+            return
+        row = DATABASES[number_of(database) % len(DATABASES)]
+        if made.only_reads and not self.ports.peers.count(self.ports.descriptor, row):
+            return
         is_free = not self.is_exclusive or self.take(database)
         can_stop = self.refused is not None or _thread() == self.main or self.can_interrupt()
         if self.may_give_way and not is_free and can_stop and may_be_written(database):
             made.close()
             self.give_way(database)
         self.allowed.add(database)
-        self.ports.peers.note_database(self.ports.descriptor, DATABASES[number_of(database) % len(DATABASES)])
+        self.ports.peers.note_database(self.ports.descriptor, row)
 
     def take(self, database: Database) -> bool:
         """Returns false if another runner has it."""

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from muster_pytest import sqlite_files
 
 if TYPE_CHECKING:
-    import socket
     from collections.abc import Callable
     from importlib.machinery import ModuleSpec
     from types import ModuleType
@@ -46,6 +45,8 @@ class Call(NamedTuple):
 class Connection(NamedTuple):
     database: Database
     close: Callable[[], object]
+    # It counts only if some runner has written to that server.
+    only_reads: bool = False
 
 
 def connection(kind: str, host: object, port: Any, name: object, close: Callable[[], object]) -> Connection:
@@ -115,16 +116,6 @@ DRIVERS: dict[str, dict[str, Reader]] = {
     "pymongo.asynchronous.topology": MONGO,
     "sqlite3.dbapi2": {"connect": of_sqlite},
 }
-# Servers whose clients use Python's sockets, by their usual ports.
-SERVERS = {4566: "LocalStack", 5672: "RabbitMQ", 7687: "Neo4j", 9042: "Cassandra", 9092: "Kafka", 9200: "Elasticsearch", 11211: "Memcached"}
-
-
-def of_socket(client: socket.socket, port: int) -> Connection | None:
-    """None unless it has reached one of those servers."""
-    try:
-        return connection(SERVERS[port], client.getpeername()[0], port, "", client.close) if port in SERVERS else None
-    except OSError:
-        return None
 
 
 class Unbound:

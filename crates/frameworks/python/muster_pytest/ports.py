@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from muster_pytest import drivers, limits, wire
 from muster_pytest.peers import Peers, Sockets
+from muster_pytest.servers import Servers
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -45,6 +46,7 @@ class Ports:
         self.guard = _RLock()
         self.modes: dict[int, int] = {}
         self.servers = Sockets()
+        self.outside = Servers()
         # A wait for these has taken too long.
         self.given_up: set[int] = set()
         self.file = ""
@@ -111,13 +113,16 @@ class Ports:
             if port:
                 self.use(arguments[0], port, mode)
             try:
-                return original(*arguments, **named)
+                result = original(*arguments, **named)
+                if mode == fcntl.LOCK_EX and arguments and isinstance(arguments[0], _Socket):
+                    self.outside.note_bound(arguments[0])
+                return result
             except OSError as error:
                 self.has_met_other |= error.errno == errno.EADDRINUSE
                 raise
             finally:
                 # Also after an error: a socket that does not block may be connected already.
-                if self.listener and self.modes.get(port) != fcntl.LOCK_EX and (made := drivers.of_socket(arguments[0], port)):
+                if port and self.listener and (made := self.outside.reached_by(arguments[0], port)):
                     self.listener(made)
 
         return method

@@ -1,0 +1,99 @@
+"""Recognises a server that tests use but have not started, such as the application of an API suite.
+
+It keeps what they write, as a database does. A check could not make up for two runners at once: it would find what they have left.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import socket
+import sys
+from traceback import walk_stack
+from typing import TYPE_CHECKING
+
+from _pytest.runner import CallInfo
+
+from muster_pytest import drivers
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from types import FrameType
+
+# Tests may replace these.
+_environ, _own_address, _peer_address = os.environ, socket.socket.getsockname, socket.socket.getpeername
+# These count on any host, and in any thread.
+NAMED = {4566: "LocalStack", 5672: "RabbitMQ", 7687: "Neo4j", 9042: "Cassandra", 9092: "Kafka", 9200: "Elasticsearch", 11211: "Memcached"}
+OTHER = "the server"
+# Linux chooses free ports from here on, so one number may stand for different servers in turn.
+FREE_PORTS_FROM = 32768
+# The port of mirrors and internal sites, which count as far away.
+HTTPS = 443
+WRITING = frozenset(("POST", "PUT", "PATCH", "DELETE"))
+# Each slot may have its own database on these servers. Only a driver knows that.
+DATABASE_PORTS = frozenset((1433, 1521, 3306, 5432, 6379, 27017))
+DRIVERS = frozenset(name.partition(".")[0] for name in drivers.DRIVERS)
+LOOPBACK = re.compile(r"(::ffff:)?127\.|::1$")
+PRIVATE = re.compile(r"(::ffff:)?(10|192\.168|172\.(1[6-9]|2\d|3[01]))\.|f[cd]..:")
+PROXIES = ("http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
+# Runs the setup, call and teardown of a test.
+PHASE = CallInfo.from_call.__code__
+
+
+class Servers:
+    """One for each runner."""
+
+    def __init__(self) -> None:
+        self.own_ports: set[int] = set()
+
+    def note_bound(self, server: socket.socket) -> None:
+        with contextlib.suppress(OSError):
+            if type(address := _own_address(server)) is tuple:
+                self.own_ports.add(address[1])
+
+    def reached_by(self, client: socket.socket, port: int) -> drivers.Connection | None:
+        """None unless the client is connected to such a server."""
+        if port >= FREE_PORTS_FROM or port in self.own_ports:
+            return None
+        try:
+            host = _peer_address(client)[0]
+        except OSError:
+            return None
+        if port in NAMED:
+            return drivers.connection(NAMED[port], host, port, "", client.close)
+        frames = frames_of_test() if client.type == socket.SOCK_STREAM and not (port in DATABASE_PORTS or is_proxy(port)) else []
+        if not frames:
+            return None
+        if is_near(host, port):
+            return drivers.connection(OTHER, host, port, "", client.close)
+        # One name may have many addresses.
+        made = drivers.connection(OTHER, next(values_of("host", frames), host), port, "", client.close)
+        return made._replace(only_reads=WRITING.isdisjoint(map(str.upper, values_of("method", frames))))
+
+
+def is_proxy(port: int) -> bool:
+    return any(f":{port}/" in f"{_environ.get(name)}/" for name in PROXIES)
+
+
+def is_near(host: str, port: int) -> bool:
+    """Whether it is on this machine or in its network. Others must be written to, because a download must not cost a slot."""
+    return bool(LOOPBACK.match(host) or (PRIVATE.match(host) and port != HTTPS))
+
+
+def frames_of_test() -> list[FrameType]:
+    """Those of the call that has connected. Empty in a driver, and in a hook or a thread, which may send reports or telemetry."""
+    frames: list[FrameType] = []
+    for frame, _ in walk_stack(sys._getframe(2)):
+        if frame.f_code is PHASE:
+            return frames
+        if str(frame.f_globals.get("__name__")).partition(".")[0] in DRIVERS:
+            break
+        frames.append(frame)
+    return []
+
+
+def values_of(name: str, frames: list[FrameType]) -> Iterator[str]:
+    """The texts in the local variables of this name. Clients of HTTP agree on `host` and `method`."""
+    values = (frame.f_locals.get(name) for frame in frames if name in frame.f_code.co_varnames)
+    return (value for value in values if type(value) is str)
