@@ -71,7 +71,7 @@ fn failure_is_shown_while_it_waits_for_its_check() {
     suite.sandbox.fifo("gate");
     let line = format!("run --slots 2 --independent --color never --python {}", suite.python.display());
     let terminal = Terminal::start(&suite.sandbox, &line);
-    let shown = ["0 of 2 · 1 failure to check", "to check  test_b.py::test_fails"];
+    let shown = ["0 of 2 · 1 to check", "to check  test_b.py::test_fails"];
     until(|| shown.iter().all(|text| terminal.text().contains(text)), || terminal.text());
     suite.sandbox.release("gate");
     let (code, text) = terminal.wait();

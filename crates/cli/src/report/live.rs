@@ -65,8 +65,7 @@ pub(crate) fn counts(view: &View, style: Style) -> String {
     ];
     parts.extend(bad.iter().filter(|(n, _)| *n > 0).map(|(n, word)| style.red(&format!("{n} {word}"))));
     if view.doubtful > 0 {
-        let plural = if view.doubtful == 1 { "" } else { "s" };
-        parts.push(style.yellow(&format!("{} failure{plural} to check", view.doubtful)));
+        parts.push(style.yellow(&format!("{} to check", view.doubtful)));
     }
     let odd = [(ledger.flaky, "flaky"), (ledger.skipped, "skipped"), (ledger.cancelled, "cancelled")];
     parts.extend(odd.iter().filter(|(n, _)| *n > 0).map(|(n, word)| style.yellow(&format!("{n} {word}"))));
@@ -194,7 +193,7 @@ mod tests {
     fn failure_to_check_is_counted_and_named() {
         let view = View { running: Vec::new(), doubtful: 2, doubtful_names: vec!["a\x1b".into()], ..view() };
         let lines = region(&view, 99, PLAIN);
-        assert!(lines[0].contains("1 failed · 2 failures to check · 1 flaky"), "{lines:?}");
+        assert!(lines[0].contains("1 failed · 2 to check · 1 flaky"), "{lines:?}");
         assert_eq!(lines[1..], ["            to check  a\\x1b"]);
     }
 

@@ -78,7 +78,8 @@ run: tests may have changed either.
     inputs.py       ... because a later test has changed a file
     tree.py         ... and the files that are searched for that
     teardowns.py    ... and teardowns of fixtures whose tests were divided
-    gaps.py         which skips are checked
+    skips.py        which skips are checked
+    gaps.py         ... and which after a kill
     repeater.py     runs the earlier tests for a check
     attempts.py     ... without recording them again
     sequence.py     whether tests ran in the order of the listing

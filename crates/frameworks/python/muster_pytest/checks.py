@@ -14,7 +14,7 @@ from muster_pytest.gaps import Gaps
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
 from muster_pytest.repairs import Repairs
-from muster_pytest.scoreboard import DOUBTED, IN_ORDER, ONLY_TIMED
+from muster_pytest.scoreboard import DOUBTED, IN_ORDER, ONLY_TIMED, SKIPPED
 from muster_pytest.sequence import AnySequence, Sequence
 from muster_pytest.traces import Traces
 from muster_pytest.warm_up import WarmUp
@@ -47,6 +47,8 @@ class Checks:
         self.is_repaired = False
         # The failure of the last test may come from a busy machine; and there is no other reason for its check.
         self.is_timed = self.is_only_timed = False
+        # The last test has skipped itself for lack of data; it did so before, and this is its check.
+        self.lacks_data = self.was_skipped = False
         self.alone = Alone(self.sequence)
         self.gaps = Gaps(self.sequence, tests)
         # The last test has failed before, and this is its check.
@@ -118,13 +120,15 @@ class Checks:
         self.has_failed_before = bool(self.sequence.board.doubted[self.sequence.last]) or not self.repairs.directory
         self.traces.begin(start_s)
         self.is_only_timed = bool(self.sequence.board.doubted[self.sequence.last] & ONLY_TIMED)
-        self.was_in_order = False
+        self.was_skipped = bool(self.sequence.board.doubted[self.sequence.last] & SKIPPED)
+        self.was_in_order = self.lacks_data = False
         if self.sequence.board.doubted[self.sequence.last]:
             self.repairs.watch(self.sequence.last, self.sequence.board.groups)
 
     def reports_that_count(self, item: pytest.Item, reports: list[pytest.TestReport]) -> list[pytest.TestReport]:
         before = failure_in(self.repairs.reports)
-        first = self.repairs.first_failure(item, has_failed=any(report.failed for report in reports))
+        skips_again = self.was_skipped and self.lacks_data
+        first = self.repairs.first_failure(item, has_failed=skips_again or any(report.failed for report in reports))
         self.is_repaired, self.failures = bool(first), (before, before and failure_in(first or reports))
         return first or reports
 
@@ -137,13 +141,14 @@ class Checks:
                 self.forget(position)
             if problem and result["outcome"] != "failed":
                 result.update(outcome="failed", message=problem, phase="call")
-        elif self.repairs.directory and not self.is_repaired and any(report.failed for report in reports):
+        elif self.repairs.directory and not self.is_repaired and (self.lacks_data or any(report.failed for report in reports)):
             try:
                 self.repairs.keep(position, reports, seconds, collided)
             except OSError as error:
                 sys.stderr.write(f"muster: cannot save this failure, so it is not checked in pytest's order: {error}\n")
                 del result["doubtful"]
-            doubted[position] = ("doubtful" in result) * (DOUBTED | ONLY_TIMED * self.is_only_timed | IN_ORDER * self.was_in_order)
+            kind = ONLY_TIMED * self.is_only_timed | IN_ORDER * self.was_in_order | SKIPPED * (result["outcome"] == "skipped")
+            doubted[position] = ("doubtful" in result) * (DOUBTED | kind)
 
     def note_end(self, entry: Entry, result: Result, seconds: float, start_s: float) -> None:
         self.sequence.took(entry["item"], seconds)
@@ -162,9 +167,8 @@ class Checks:
         if was_too_short:
             result.update(UNFINISHED, widens=True)
             return
-        if result["outcome"] == "skipped" and not entry.get("in_order") and self.gaps.may_explain_skip(item):
-            # Alone, because a killed test may be having its retry in another slot.
-            result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
+        if result["outcome"] == "skipped":
+            self.judge_skip(entry, item, result)
         if result["outcome"] != "failed":
             return
         if self.is_repaired:
@@ -198,12 +202,25 @@ class Checks:
         if "doubtful" not in result and not is_known and self.lacks_other_files(name):
             self.journal.keep_unchecked(item.nodeid)
 
+    def judge_skip(self, entry: Entry, item: pytest.Item, result: Result) -> None:
+        name, is_check = entry["item"], entry.get("in_order")
+        if not is_check and self.gaps.may_explain_skip(item):
+            # Alone, because a killed test may be having its retry in another slot.
+            result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
+        elif self.lacks_data:
+            skip = reordered.signature(item.nodeid, result)
+            is_known = skip in self.confirmed
+            if not (is_check or self.sequence.is_in_order()):
+                result.update(self.sequence.doubt(name, is_known, collided=False, start_s=self.start_s))
+            if "doubtful" not in result and (is_known or is_check):
+                self.journal.keep_confirmed(skip)
+
     def was_too_short(self, entry: Entry, result: Result) -> bool:
         """Whether the result of a check may come from the tests that it has left out."""
         if self.alone.needs_only_file(entry):
             before, now = self.failures
             return (before is None or before != now) and self.sequence.lacks_any(entry["item"])
-        is_first = entry.get("in_order") and not (entry.get("wide") or entry.get("confirms"))
+        is_first = entry.get("in_order") and not (entry.get("wide") or entry.get("confirms") or self.was_skipped)
         return bool(is_first) and result["outcome"] != "failed" and self.sequence.lacks_company(entry["item"])
 
     def lacks_other_files(self, name: str) -> bool:
@@ -218,7 +235,7 @@ class Checks:
         if entry.get("in_order") and self.is_only_timed:
             self.journal.keep_timed(item.nodeid)
         elif entry.get("in_order") and (self.has_crashed_before if entry.get("confirms") else self.has_failed_before):
-            self.journal.keep_reordered(item.nodeid, self.sequence.can_repeat_all(entry["item"]))
+            self.journal.keep_reordered(item.nodeid, self.sequence.can_repeat_all(entry["item"]), self.was_skipped)
 
     def missing_before(self, entry: Entry) -> list[tuple[str, pytest.Item]]:
         """What is listed before the test and did not run here, but for what has ended its process. How that ends is known already."""
@@ -249,7 +266,7 @@ class WholeChecks(Checks):
             return
         if result["outcome"] == "skipped" and not self.is_check and self.gaps.may_explain_skip(item):
             result["doubtful"] = True
-        if result["outcome"] == "failed" and self.may_doubt:
+        if (result["outcome"] == "failed" or self.lacks_data) and self.may_doubt:
             lacking = (each for each in self.sequence.repeated(0, entry["item"]) if each not in self.sequence.ran)
             if not all(isinstance(self.tests[each], Stand) for each in lacking):
                 result["doubtful"] = True

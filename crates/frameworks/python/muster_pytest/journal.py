@@ -164,8 +164,8 @@ class Journal:
         if self.size:
             self.append({"output": dict(workeroutput)})
 
-    def keep_reordered(self, nodeid: str, behind_all: bool) -> None:
-        self.append({"reordered": (nodeid, behind_all)})
+    def keep_reordered(self, nodeid: str, behind_all: bool, was_skipped: bool = False) -> None:
+        self.append({"reordered": (nodeid, behind_all), "was_skipped": was_skipped})
 
     def keep_timed(self, nodeid: str) -> None:
         self.append({"timed": nodeid})

@@ -10,7 +10,7 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import artifacts, bottlenecks, contacts, early, guards, junit, rewriting, scheduler, snapshots, timing, usage
+from muster_pytest import artifacts, bottlenecks, contacts, early, guards, junit, rewriting, scheduler, skips, snapshots, timing, usage
 from muster_pytest.ahead import Helpers
 from muster_pytest.drivers import Drivers
 from muster_pytest.finalizers import Finalizers
@@ -394,6 +394,10 @@ class Plugin:
     def pytest_runtest_logreport(self, report):
         if self.runner is not None:
             self.runner.note_report(report)
+
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> None:
+        if self.runner is not None and call.excinfo is not None and isinstance(call.excinfo.value, pytest.skip.Exception):
+            self.runner.checks.lacks_data = skips.lacks_data(call.excinfo.value)
 
     def pytest_exception_interact(self, node, call, report):
         if self.runner is not None:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 FILES = "muster/ordered_files"
 # Files for which that was not enough. They run behind all earlier files.
 BEHIND_ALL = "muster/dependent_files"
-# Failures of the last run that happened in order, too.
+# Failures and skips of the last run that happened in order, too.
 CONFIRMED = "muster/confirmed_failures"
 # Parts of a message that differ each time: an address, a test's `tmp_path`, and a name from `tempfile`.
 VARYING = re.compile(r"0x[0-9a-f]{8,}|/pytest-\d+(/popen-gw[\d-]+)?/\w*|/tmp[a-z0-9_]{8}")
@@ -37,14 +37,15 @@ def store(config: pytest.Config, key: str, values: set[str]) -> None:
         config.cache.set(key, sorted(values))
 
 
-def remember(config: pytest.Config, passed: list[tuple[str, bool]]) -> None:
+def remember(config: pytest.Config, passed: list[tuple[str, bool]], skipped: set[str]) -> None:
     """Takes the tests that passed only in order, and whether all earlier files ran first. Names the first test of each file."""
     files: dict[str, list[str]] = {}
     for nodeid, _ in passed:
         files.setdefault(nodeid.partition("::")[0], []).append(nodeid)
     for first, *others in list(files.values())[: limits.REORDERED_TOLD_MAX]:
         more = f" and {len(others)} more of its file" if others else ""
-        sys.stderr.write(f"muster: failed in another order, but passed in pytest's: {first_line(first)}{more}\n")
+        before = "was skipped" if first in skipped else "failed"
+        sys.stderr.write(f"muster: {before} in another order, but passed in pytest's: {first_line(first)}{more}\n")
     if len(files) > limits.REORDERED_TOLD_MAX:
         sys.stderr.write(f"muster: the same happened in {len(files) - limits.REORDERED_TOLD_MAX} more files\n")
     known = remembered(config, FILES)

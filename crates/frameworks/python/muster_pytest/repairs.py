@@ -142,7 +142,7 @@ class Repairs:
         if self.has_child:
             self.found.update(path for root in self.roots for path in files_below(root) if self.is_of_failure(path) and was_read(path))
         if changed := self.inputs.changed_later():
-            sys.stderr.write(f"muster: this test passes now, but a later test has changed {changed}. So its failure counts.\n")
+            sys.stderr.write(f"muster: this test passes now, but a later test has changed {changed}. So its first result counts.\n")
         elif not self.found:
             return []
         return reports

@@ -97,7 +97,8 @@ class Replay:
     def end_workers(self) -> None:
         """Every worker has left what it had to say, or died."""
         processes.tell([name for record in self.found for name in record.get("left", ())])
-        reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record])
+        skipped = {record["reordered"][0] for record in self.found if record.get("was_skipped")}
+        reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record], skipped)
         reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
         reordered.tell_timed([record["timed"] for record in self.found if "timed" in record])
         reordered.tell_unchecked({record["unchecked"] for record in self.found if "unchecked" in record})

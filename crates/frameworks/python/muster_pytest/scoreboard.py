@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 TEST_BYTES = 12
 # Stays if the test ends its process.
 RUNNING = -1.0
-# Flags of a failure that waits for its check. The last two: only a busy machine is in doubt; the tests before it were the right ones.
-DOUBTED, ONLY_TIMED, IN_ORDER = 1, 2, 4
+# Flags of a failure that waits for its check. Only a busy machine is in doubt; the tests before it were the right ones; it is a skip.
+DOUBTED, ONLY_TIMED, IN_ORDER, SKIPPED = 1, 2, 4, 8
 
 
 class Scoreboard:
