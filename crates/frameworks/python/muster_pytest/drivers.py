@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import os
 import sys
 from importlib.machinery import SourceFileLoader
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
     from types import ModuleType
 
-    Reader = Callable[["Call"], "Connection"]
+    Reader = Callable[["Call"], "Connection | None"]
 
 LOOPBACK = frozenset(("", "127.0.0.1", "::1"))
 SQLITE = "SQLite"
@@ -81,6 +82,11 @@ def of_mysqlclient(call: Call) -> Connection:
     return connection("MySQL", named.get("unix_socket") or named.get("host"), client.port, name, client.close)
 
 
+def of_mysql_connector(call: Call) -> Connection:
+    client = call.first
+    return connection("MySQL", client.unix_socket or client.server_host, client.server_port, client._database, client.close)
+
+
 def of_redis(call: Call) -> Connection:
     client = call.first
     host, port = (client.path, 0) if hasattr(client, "path") else (client.host, client.port)
@@ -98,6 +104,13 @@ def of_sqlite(call: Call) -> Connection:
     return Connection(Database(SQLITE, path, 0, ""), call.result.close)
 
 
+def of_serial(call: Call) -> Connection | None:
+    """Tests make their own pseudo-terminals, whose numbers come again."""
+    name = call.first.portstr
+    is_device = not name.startswith("/dev/pts/") and os.path.exists(name)
+    return Connection(Database("the serial port", name, 0, ""), bool) if is_device else None
+
+
 REDIS: dict[str, Reader] = {"Connection._connect": of_redis, "UnixDomainSocketConnection._connect": of_redis}
 MONGO: dict[str, Reader] = {"Topology.select_server": of_pymongo}
 # By module: the functions that connect, and how to read their calls.
@@ -107,6 +120,7 @@ DRIVERS: dict[str, dict[str, Reader]] = {
     "asyncpg": {"Connection.__init__": of_asyncpg},
     "pymysql.connections": {"Connection.connect": of_pymysql},
     "MySQLdb.connections": {"Connection.__init__": of_mysqlclient},
+    "mysql.connector.abstracts": {"MySQLConnectionAbstract.connect": of_mysql_connector},
     "redis.connection": REDIS,
     "redis.asyncio.connection": REDIS,
     "valkey.connection": REDIS,
@@ -115,7 +129,10 @@ DRIVERS: dict[str, dict[str, Reader]] = {
     "pymongo.synchronous.topology": MONGO,
     "pymongo.asynchronous.topology": MONGO,
     "sqlite3.dbapi2": {"connect": of_sqlite},
+    "serial.serialposix": {"Serial.open": of_serial},
 }
+# These are read before their call. Opening a serial port may reset the device that another runner is using.
+BEFORE = (of_serial,)
 
 
 class Unbound:
@@ -176,6 +193,9 @@ class Drivers:
     def watched(self, original: Callable[..., Any], read: Reader) -> Callable[..., Any]:
         def function(*arguments: Any, **named: Any) -> Any:
             __tracebackhide__ = True
+            if read in BEFORE:
+                self.note(read, arguments, named, None)
+                return original(*arguments, **named)
             return self.note(read, arguments, named, original(*arguments, **named))
 
         async def coroutine(*arguments: Any, **named: Any) -> Any:
@@ -190,7 +210,7 @@ class Drivers:
             made = read(Call(arguments[0] if arguments else None, named, result))
         except Exception:  # noqa: BLE001 - a mock stands for the connection, or the driver has changed.
             return result
-        if made.database.kind == SQLITE and not sqlite_files.has_fixed_name(made.database.host, self.project):
+        if made is None or (made.database.kind == SQLITE and not sqlite_files.has_fixed_name(made.database.host, self.project)):
             return result
         if self.listener is not None:
             self.listener(made)

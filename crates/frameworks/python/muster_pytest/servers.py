@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from _pytest.runner import CallInfo
 
-from muster_pytest import drivers
+from muster_pytest import drivers, timing
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -31,12 +31,13 @@ FREE_PORTS_FROM = 32768
 # The port of mirrors and internal sites, which count as far away.
 HTTPS = 443
 WRITING = frozenset(("POST", "PUT", "PATCH", "DELETE"))
-# Each slot may have its own database on these servers. Only a driver knows that.
+# Each slot may have its own database on these servers. So only a driver that muster does not know takes a whole one.
 DATABASE_PORTS = frozenset((1433, 1521, 3306, 5432, 6379, 27017))
 DRIVERS = frozenset(name.partition(".")[0] for name in drivers.DRIVERS)
 LOOPBACK = re.compile(r"(::ffff:)?127\.|::1$")
 PRIVATE = re.compile(r"(::ffff:)?(10|192\.168|172\.(1[6-9]|2\d|3[01]))\.|f[cd]..:")
-PROXIES = ("http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
+# They name servers that only lead to others.
+PROXIES = ("http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "DOCKER_HOST")
 # Runs the setup, call and teardown of a test.
 PHASE = CallInfo.from_call.__code__
 
@@ -62,8 +63,8 @@ class Servers:
             return None
         if port in NAMED:
             return drivers.connection(NAMED[port], host, port, "", client.close)
-        frames = frames_of_test() if client.type == socket.SOCK_STREAM and not (port in DATABASE_PORTS or is_proxy(port)) else []
-        if not frames:
+        frames = frames_of_test() if client.type == socket.SOCK_STREAM and not is_proxy(port) else []
+        if not frames or (port in DATABASE_PORTS and not is_of_package(frames)):
             return None
         if is_near(host, port):
             return drivers.connection(OTHER, host, port, "", client.close)
@@ -91,6 +92,12 @@ def frames_of_test() -> list[FrameType]:
             break
         frames.append(frame)
     return []
+
+
+def is_of_package(frames: list[FrameType]) -> bool:
+    """False if the project's own code connects, which only asks whether the server is up."""
+    files = (frame.f_code.co_filename for frame in frames)
+    return "-packages/" in next((file for file in files if "-packages/" in file or timing.is_of_project(file)), "")
 
 
 def values_of(name: str, frames: list[FrameType]) -> Iterator[str]:

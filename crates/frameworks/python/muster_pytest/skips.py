@@ -26,7 +26,7 @@ PROBES = frozenset(("which", "platform", "version_info", "getoption", "find_spec
 
 def lacks_data(skip: BaseException) -> bool:
     # pytest raises its own exception while it handles that of unittest.
-    error = skip.__context__ if type(skip.__context__).__name__ == "SkipTest" else skip
+    error = skip.__context__ if skip.__context__ is not None and type(skip.__context__).__name__ == "SkipTest" else skip
     frames = [frame for frame, _ in walk_tb(error.__traceback__) if timing.is_of_project(frame.f_code.co_filename)]
     if not frames:
         return False

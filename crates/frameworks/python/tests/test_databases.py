@@ -1,8 +1,10 @@
 """Two runners whose tests use the same database. The driver is real; its server only accepts connections."""
 
 import contextlib
+import os
 import socket
 import sqlite3
+import termios
 
 import pytest
 
@@ -208,3 +210,22 @@ def test_file_of_sqlite_that_is_open_while_the_suite_is_loaded(suite, keeper):
     keeper.load()
     assert keeper.ready()["whole"]
     assert "shop.db while it is loaded" in str(keeper.listing)
+
+
+SERIAL = """
+import os, pytest, serial
+def test_a():
+    with serial.Serial({name!r}, baudrate=[9600, 19200][int(os.environ["PYTEST_XDIST_WORKER"][2:])]): pass
+"""
+
+
+@pytest.mark.parametrize(("name", "outcomes"), [("board", ["passed", "elsewhere"]), ("", ["passed"] * 2), ("none", ["failed"] * 2)])
+def test_serial_port_is_not_opened_by_a_second_runner(suite, keeper, name, outcomes):
+    """Without a name it is a pseudo-terminal. Those are made by tests, and their numbers come again."""
+    board, port = os.openpty()
+    (suite(test_a=SERIAL.format(name=name or os.ttyname(port))) / "board").symlink_to(os.ttyname(port))
+    keeper.load()
+    assert [run(keeper, slot, "a")[1]["outcome"] for slot in (0, 1)] == outcomes
+    assert (termios.tcgetattr(port)[4] == termios.B9600) == (name == "board")
+    os.close(board)
+    os.close(port)

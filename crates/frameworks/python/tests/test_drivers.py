@@ -17,6 +17,10 @@ COMMANDS = {
     "asyncpg": (f"await asyncpg.connect({DSN})", POSTGRES),
     "pymysql": ("pymysql.connect(user='root', database='mysql').ping()", MYSQL),
     "MySQLdb": ("MySQLdb.connect(host='127.0.0.1', user='root', database='mysql').ping()", MYSQL),
+    "mysql.connector": ("mysql.connector.connect(user='root', database='mysql').ping()", MYSQL),
+    "mysql.connector, pure": ("mysql.connector.connect(user='root', database='mysql', use_pure=True).ping()", MYSQL),
+    "aiomysql": ("await aiomysql.connect(host='127.0.0.1', user='root')", "the server at localhost:3306"),
+    "pg8000": ("pg8000.connect('postgres', host='127.0.0.1')", "the server at localhost:5432"),
     "redis": ("redis.Redis(db=3).ping()", REDIS),
     "redis.asyncio": ("await redis.asyncio.Redis(db=3).ping()", REDIS),
     "valkey": ("valkey.Valkey(db=3).ping()", REDIS),
@@ -70,6 +74,11 @@ def test_fixture_that_makes_a_database(suite, keeper, arguments, second):
 def test_django_has_a_database_for_each_slot(suite, keeper, engine, user):
     suite(settings=DJANGO.format(engine=engine, user=user), test_a="def test_a(db): pass")
     assert outcomes(keeper, "-p", "pytest_django.plugin", "--ds=settings") == ["passed", "passed"]
+
+
+def test_waiting_for_a_server_takes_no_database(suite, keeper):
+    suite(test_a="import socket\ndef test_a(): socket.create_connection(('127.0.0.1', 5432)).close()")
+    assert outcomes(keeper) == ["passed", "passed"]
 
 
 CLIENTS = ["socket.create_connection(ADDRESS).close()", "asyncio.run(asyncio.open_connection(*ADDRESS))"]
