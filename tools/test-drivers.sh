@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 home=$(realpath -m "${CARGO_TARGET_DIR:-target}/test-drivers")
-[ -x "$home/bin/python" ] || micromamba create -q -y -p "$home" -c conda-forge python=3.12 pip mysqlclient \
+[ -e "$home/lib/psqlodbcw.so" ] || micromamba create -q -y -p "$home" -c conda-forge python=3.12 pip mysqlclient pyodbc psqlodbc \
     postgresql redis-server mysql-server mongodb
 "$home/bin/python" -m pip --quiet --disable-pip-version-check install pytest pytest-django django psycopg2-binary 'psycopg[binary]' \
     asyncpg pg8000 pymysql aiomysql mysql-connector-python redis valkey pymongo

@@ -34,7 +34,7 @@ POLL_MS = 5
 # The locks are bytes of the file of ports, from this one on.
 FIRST_LOCK = 1 << 20
 # Programs connect to these in order to create or drop another database.
-FOR_MAINTENANCE = frozenset((("PostgreSQL", "postgres"), ("PostgreSQL", "template1"), ("MySQL", "")))
+FOR_MAINTENANCE = frozenset((("PostgreSQL", "postgres"), ("PostgreSQL", "template1"), ("MySQL", ""), ("ODBC", "master")))
 
 
 class Databases:

@@ -6,7 +6,7 @@ import functools
 import inspect
 import os
 import sys
-from importlib.machinery import SourceFileLoader
+from importlib.machinery import ExtensionFileLoader, SourceFileLoader
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from muster_pytest import sqlite_files
@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 LOOPBACK = frozenset(("", "127.0.0.1", "::1"))
 SQLITE = "SQLite"
+# Questions to a driver of ODBC.
+SQL_SERVER_NAME, SQL_DATABASE_NAME = 13, 16
 
 
 class Database(NamedTuple):
@@ -87,6 +89,11 @@ def of_mysql_connector(call: Call) -> Connection:
     return connection("MySQL", client.unix_socket or client.server_host, client.server_port, client._database, client.close)
 
 
+def of_pyodbc(call: Call) -> Connection:
+    client = call.result
+    return connection("ODBC", client.getinfo(SQL_SERVER_NAME), 0, client.getinfo(SQL_DATABASE_NAME), client.close)
+
+
 def of_redis(call: Call) -> Connection:
     client = call.first
     host, port = (client.path, 0) if hasattr(client, "path") else (client.host, client.port)
@@ -121,6 +128,7 @@ DRIVERS: dict[str, dict[str, Reader]] = {
     "pymysql.connections": {"Connection.connect": of_pymysql},
     "MySQLdb.connections": {"Connection.__init__": of_mysqlclient},
     "mysql.connector.abstracts": {"MySQLConnectionAbstract.connect": of_mysql_connector},
+    "pyodbc": {"connect": of_pyodbc},
     "redis.connection": REDIS,
     "redis.asyncio.connection": REDIS,
     "valkey.connection": REDIS,
@@ -174,11 +182,11 @@ class Drivers:
         later = (finder for finder in sys.meta_path[sys.meta_path.index(self) + 1 :] if hasattr(finder, "find_spec"))
         spec = next(filter(None, (finder.find_spec(name, path, target) for finder in later)), None)
         # Other loaders may serve several modules.
-        if spec is not None and isinstance(spec.loader, SourceFileLoader):
+        if spec is not None and isinstance(spec.loader, (SourceFileLoader, ExtensionFileLoader)):
             vars(spec.loader)["exec_module"] = functools.partial(self.execute, name, spec.loader)
         return spec
 
-    def execute(self, name: str, loader: SourceFileLoader, module: ModuleType) -> None:
+    def execute(self, name: str, loader: SourceFileLoader | ExtensionFileLoader, module: ModuleType) -> None:
         del vars(loader)["exec_module"]
         loader.exec_module(module)
         self.wrap(name, module)

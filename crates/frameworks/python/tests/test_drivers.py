@@ -2,6 +2,7 @@
 
 import os
 import socket
+import sys
 
 import pytest
 
@@ -10,6 +11,7 @@ pytestmark = pytest.mark.skipif(not os.environ.get("WITH_DATABASE_SERVERS"), rea
 POSTGRES, MYSQL = "the PostgreSQL database postgres at localhost:5432", "the MySQL database mysql at localhost:3306"
 REDIS, MONGO = "the Redis database 3 at localhost:6379", "MongoDB at localhost:27017"
 DSN = "'postgresql://postgres@127.0.0.1/postgres'"
+ODBC = f"driver={sys.prefix}/lib/psqlodbcw.so;server=127.0.0.1;uid=postgres;database=postgres"
 COMMANDS = {
     "psycopg2": (f"psycopg2.connect({DSN}).cursor().execute('select 1')", POSTGRES),
     "psycopg": (f"psycopg.connect({DSN}).execute('select 1')", POSTGRES),
@@ -21,6 +23,7 @@ COMMANDS = {
     "mysql.connector, pure": ("mysql.connector.connect(user='root', database='mysql', use_pure=True).ping()", MYSQL),
     "aiomysql": ("await aiomysql.connect(host='127.0.0.1', user='root')", "the server at localhost:3306"),
     "pg8000": ("pg8000.connect('postgres', host='127.0.0.1')", "the server at localhost:5432"),
+    "pyodbc": (f"pyodbc.connect({ODBC!r}).execute('select 1')", "the ODBC database postgres at localhost"),
     "redis": ("redis.Redis(db=3).ping()", REDIS),
     "redis.asyncio": ("await redis.asyncio.Redis(db=3).ping()", REDIS),
     "valkey": ("valkey.Valkey(db=3).ping()", REDIS),
