@@ -128,10 +128,18 @@ class Databases:
         return True
 
     def wait_for_first(self, database: Database) -> None:
-        """Lets the runner with the first tests connect first, so that all tests can run in pytest's order."""
-        is_early = self.runner.checks.sequence.has_just_begun_later() and not self.allowed
-        if is_early and self.may_give_way and f"gw{self.runner.context.slot}" not in str(database):
-            wait_until(lambda: self.ports.peers.count(self.ports.descriptor, ANY_DATABASE) > 0)
+        """Lets runners with earlier tests connect first, so that the tests of a database run in pytest's order."""
+        sequence = self.runner.checks.sequence
+        if self.allowed or not (self.may_give_way and sequence.only_worker) or f"gw{self.runner.context.slot}" in str(database):
+            return
+        board, peers, last = sequence.board, self.ports.peers, sequence.last
+
+        def is_decided() -> bool:
+            return board.have_ended_before(last) or peers.count(self.ports.descriptor, ANY_DATABASE) > 0
+
+        if not wait_until(is_decided, limits.DATABASE_WAIT_MS):
+            # Others may have waited just as long. The earliest of them goes first.
+            wait_until(is_decided, limits.DATABASE_TURN_MS * board.running_before(last))
 
     def can_interrupt(self) -> bool:
         return self.is_in_test and callable(signal.getsignal(signal.SIGINT))
@@ -156,11 +164,11 @@ def number_of(database: Database) -> int:
 
 def may_be_written(database: Database) -> bool:
     """Only a file shows that."""
-    return database.kind != SQLITE or wait_until(lambda: sqlite_files.is_changed(database.host))
+    return database.kind != SQLITE or wait_until(lambda: sqlite_files.is_changed(database.host), limits.DATABASE_WAIT_MS)
 
 
-def wait_until(condition: Callable[[], bool]) -> bool:
-    for _ in range(limits.DATABASE_WAIT_MS // POLL_MS):
+def wait_until(condition: Callable[[], bool], most_ms: int) -> bool:
+    for _ in range(most_ms // POLL_MS):
         if condition():
             return True
         _poll().poll(POLL_MS)

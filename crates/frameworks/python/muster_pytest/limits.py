@@ -76,8 +76,10 @@ TAKEN_S = 1.0
 # How long a test waits for ports that other tests use, and which share of its time limit at most.
 PORT_WAIT_S = 60
 PORT_WAIT_SHARE = 0.1
-# How long a runner waits for the one with the first tests to take a database, or for another one to write its file.
+# How long a runner waits for one with earlier tests to take a database, or for another one to write its file.
 DATABASE_WAIT_MS = 500
+# It waits so much longer for each runner that has an earlier test.
+DATABASE_TURN_MS = 20
 # A test that was refused a database is interrupted if it goes on for so long.
 DATABASE_REFUSED_S = 2.0
 # If one of so many first tests needs a session fixture: how long other runners wait for it to begin, and how far it may get ahead.

@@ -68,6 +68,12 @@ class Scoreboard:
         """Also true if it has ended its process."""
         return self.seconds[position] == RUNNING
 
+    def have_ended_before(self, position: int) -> bool:
+        return min(self.seconds[:position], default=1) > 0
+
+    def running_before(self, position: int) -> int:
+        return sum(map(self.is_running, range(position)))
+
     def members(self, group: int, end: int) -> list[int]:
         """The positions before `end` at which a test of this group has begun."""
         first = self.groups[:end].tobytes().find(group.to_bytes(4, sys.byteorder))

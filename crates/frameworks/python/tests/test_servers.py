@@ -92,6 +92,30 @@ def test_distant_server_counts_once_it_is_written_to(suite, keeper, server, firs
     assert outcomes(keeper, first, second=second) == ["passed", outcome]
 
 
+LATE = """
+import os, select, test_a
+def test_early():
+    while not os.path.exists("late"): select.select([], [], [], 0.01)
+    test_a.connect()
+def test_between(): pass
+def test_late(request):
+    request.config.pluginmanager.get_plugin("muster").runner.databases.take.__globals__["limits"].DATABASE_WAIT_MS = 20_000
+    open("late", "w").close()
+    test_a.connect()
+"""
+
+
+def test_earlier_test_gets_the_server_although_it_connects_later(suite, keeper, server):
+    suite(test_0=LATE)
+    early, between, late = keeper.load("test_0.py", env={"MUSTER_ONLY_WORKER": "1"})
+    first, second = keeper.fork(0, 2), keeper.fork(1, 2)
+    first.until("want")
+    first.give(early, others=True)
+    first.channel.send("drained")
+    assert [result["outcome"] for result in second.run(between, late, others=True)] == ["passed", "elsewhere"]
+    assert first.until("result")["outcome"] == "passed"
+
+
 def test_user_may_let_slots_share_it(keeper, server):
     assert outcomes(keeper, "connects", "-n2") == ["passed", "passed"]
 
