@@ -6,7 +6,7 @@ Most skips are about the machine or a parameter. Checking those would only cost 
 
 from __future__ import annotations
 
-import re
+from re import search
 from traceback import walk_tb
 from types import FrameType, ModuleType
 
@@ -15,13 +15,16 @@ from muster_pytest import state, timing
 # Patterns for the reason. Most runs need none of them, so they are compiled on first use.
 OTHER_TEST = r"\btest_\w+( must run| has to run| should run)? first|(previous|earlier|prior|preceding) (test|step)|(depends on|requires) test_"
 LACK = r"^no \w|\bno \w+ (found|exist|in|to|yet)|not (been )?(found|created|stored|saved|enough)|\b(empty|nothing)\b|need at least"
-DATA = r"\b(created|stored|saved|registered|yet|token|data|database|db|id)\b|_id\b"
+MADE = r"\b(created|stored|saved|registered|yet|id|in (the )?(database|db))\b|_id\b"
 MACHINE = (
     r"support|install|implement|import|module|librar|package|version|python|platform|windows|linux|darwin|compiler|executable|binary"
     r"|network|internet|ipv6|gpu|cuda|display|docker|locale|credential|api.?key|configured"
 )
 # Names of code that looks at the machine or at options.
-PROBES = frozenset(("which", "platform", "version_info", "getoption", "find_spec", "import_module", "importorskip"))
+PROBES = frozenset(("which", "platform", "version_info", "environ", "getenv", "getoption", "find_spec", "import_module", "importorskip"))
+# A missing file is usually a large input that the checkout lacks.
+FILE_PROBES = frozenset(("exists", "isfile", "isdir", "is_file", "is_dir"))
+CLIENT_ERRORS = range(400, 500)
 
 
 def lacks_data(skip: BaseException) -> bool:
@@ -31,16 +34,24 @@ def lacks_data(skip: BaseException) -> bool:
     if not frames:
         return False
     reason = str(skip).lower()
-    if re.search(OTHER_TEST, reason):
+    if search(OTHER_TEST, reason):
         return True
+    names, results = frames[-1].f_code.co_names, results_in(frames[-1])
     has_failed = error.__context__ is not None and not isinstance(error.__context__, (LookupError, StopIteration))
-    if has_failed or not PROBES.isdisjoint(frames[-1].f_code.co_names) or re.search(MACHINE, reason):
+    if has_failed or not PROBES.isdisjoint(names) or search(MACHINE, reason):
         return False
-    results = results_in(frames[-1])
-    if re.search(LACK, reason) and (results or re.search(DATA, reason)):
+    names_lack = bool(search(LACK, reason))
+    if names_lack and search(MADE, reason):
         return True
-    # This needs no English.
-    return any(type(value) in state.CONTAINERS and not value for value in results)
+    return FILE_PROBES.isdisjoint(names) and any(names_lack or is_nothing(value) for value in results)
+
+
+def is_nothing(value: object) -> bool:
+    """True for an empty container, and for the refusal of a web server. These need no English reason."""
+    if any(type(value) is kind for kind in state.CONTAINERS):
+        return not value
+    fields = state.fields_of(value)
+    return any(type(code := fields.get(name)) is int and code in CLIENT_ERRORS for name in ("status_code", "_status_code"))
 
 
 def results_in(frame: FrameType) -> list[object]:

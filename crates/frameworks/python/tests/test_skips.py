@@ -3,9 +3,12 @@
 import pytest
 
 HEAD = """\
-import shutil, unittest, pytest
+import os, shutil, unittest, pytest
 
 def orders(): return []
+
+class Response:
+    def __init__(self): self.status_code = 401
 
 @pytest.fixture
 def order():
@@ -41,6 +44,8 @@ LACKING = body("found = orders()", "if not found: pytest.skip('No orders availab
         body("if not orders(): pytest.skip('no order was created')"),
         body("if not orders(): pytest.skip('Run test_0 first')"),
         body("if not orders(): pytest.skip('no version from the previous test')"),
+        body("answer = Response()", "pytest.skip('login failed')"),
+        body("if not os.path.exists('model'): pytest.skip('no model was saved')"),
         body("try: orders()[0]", "except IndexError: pytest.skip('nothing in the database')"),
     ],
 )
@@ -59,6 +64,9 @@ def test_skip_for_lack_of_data_is_checked(suite, keeper, test):
         body("found = orders()", "pytest.skip('No GPU available')"),
         body("path = shutil.which('no-such-hg')", "pytest.skip('hg not found')"),
         body("found = []", "try: open('/no/such/shop')", "except OSError: pytest.skip('no shop')"),
+        body("token = os.getenv('NO_SUCH')", "pytest.skip('no token')"),
+        body("path = 'large.csv'", "if not os.path.exists(path): pytest.skip('test data not found')"),
+        body("if not orders(): pytest.skip('no database')"),
         body("size = 3", "pytest.skip('odd sizes are covered elsewhere')"),
     ],
 )
