@@ -130,7 +130,7 @@ class Databases:
     def wait_for_first(self, database: Database) -> None:
         """Lets runners with earlier tests connect first, so that the tests of a database run in pytest's order."""
         sequence = self.runner.checks.sequence
-        if self.allowed or not (self.may_give_way and sequence.only_worker) or f"gw{self.runner.context.slot}" in str(database):
+        if self.allowed or not (self.may_give_way and sequence.only_worker) or self.is_of_slot(database):
             return
         board, peers, last = sequence.board, self.ports.peers, sequence.last
 
@@ -140,6 +140,13 @@ class Databases:
         if not wait_until(is_decided, limits.DATABASE_WAIT_MS):
             # Others may have waited just as long. The earliest of them goes first.
             wait_until(is_decided, limits.DATABASE_TURN_MS * board.running_before(last))
+
+    def is_of_slot(self, database: Database) -> bool:
+        return f"gw{self.runner.context.slot}" in str(database)
+
+    def has_lasting_data(self) -> bool:
+        """Whether this runner has used a database that a new process would not make again."""
+        return any(not self.is_of_slot(each) and (each.kind, each.name) not in FOR_MAINTENANCE for each in list(self.allowed))
 
     def can_interrupt(self) -> bool:
         return self.is_in_test and callable(signal.getsignal(signal.SIGINT))

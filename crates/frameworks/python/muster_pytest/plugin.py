@@ -397,7 +397,8 @@ class Plugin:
 
     def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> None:
         if self.runner is not None and call.excinfo is not None and isinstance(call.excinfo.value, pytest.skip.Exception):
-            self.runner.checks.lacks_data = skips.lacks_data(call.excinfo.value)
+            # In a database, the check would also find what later tests have left.
+            self.runner.checks.lacks_data = not self.runner.databases.has_lasting_data() and skips.lacks_data(call.excinfo.value)
 
     def pytest_exception_interact(self, node, call, report):
         if self.runner is not None:

@@ -75,6 +75,12 @@ def test_other_skip_is_final(suite, keeper, test):
     assert (result["outcome"], result.get("doubtful")) == ("skipped", None)
 
 
+def test_skip_is_final_if_later_tests_can_leave_data(suite, keeper):
+    """Its check would find that data in the database."""
+    result = result_of(suite, keeper, body("import sqlite3", "sqlite3.connect('shop.db').close()", "pytest.skip('no order was created')"))
+    assert (result["outcome"], result.get("doubtful")) == ("skipped", None)
+
+
 @pytest.mark.parametrize("how", [{"first": 0}, {"env": {"MUSTER_INDEPENDENT": "1"}}])
 def test_skip_is_final_if_order_cannot_be_its_cause(suite, keeper, how):
     result = result_of(suite, keeper, LACKING, **how)
