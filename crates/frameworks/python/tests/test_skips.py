@@ -1,5 +1,7 @@
 """A test that skips itself for lack of data is checked in pytest's order. Other skips are final."""
 
+import sys
+
 import pytest
 
 HEAD = """\
@@ -38,7 +40,7 @@ LACKING = body("found = orders()", "if not found: pytest.skip('No orders availab
     "test",
     [
         LACKING,
-        CASE,
+        pytest.param(CASE, marks=pytest.mark.skipif(sys.version_info < (3, 11), reason="unittest drops the traceback of a skip")),
         "def test_1(order): pass",
         body("found = orders()", "if not found: pytest.skip('keine Bestellungen')"),
         body("if not orders(): pytest.skip('no order was created')"),
