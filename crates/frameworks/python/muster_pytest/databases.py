@@ -137,7 +137,8 @@ class Databases:
         def is_decided() -> bool:
             return board.have_ended_before(last) or peers.count(self.ports.descriptor, ANY_DATABASE) > 0
 
-        if not wait_until(is_decided, limits.DATABASE_WAIT_MS):
+        server_ms = int(min(limits.SERVER_WAIT_S, self.ports.wait_s) * 1000)
+        if not wait_until(is_decided, server_ms if database.kind == servers.OTHER else limits.DATABASE_WAIT_MS):
             # Others may have waited just as long. The earliest of them goes first.
             wait_until(is_decided, limits.DATABASE_TURN_MS * board.running_before(last))
 

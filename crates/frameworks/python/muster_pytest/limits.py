@@ -78,6 +78,8 @@ PORT_WAIT_S = 60
 PORT_WAIT_SHARE = 0.1
 # How long a runner waits for one with earlier tests to take a database, or for another one to write its file.
 DATABASE_WAIT_MS = 500
+# The same for a server, which is rarely one for each slot. Web servers close an idle connection after 5 s.
+SERVER_WAIT_S = 3.0
 # It waits so much longer for each runner that has an earlier test.
 DATABASE_TURN_MS = 20
 # A test that was refused a database is interrupted if it goes on for so long.

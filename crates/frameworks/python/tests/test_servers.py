@@ -99,7 +99,7 @@ def test_early():
     test_a.connect()
 def test_between(): pass
 def test_late(request):
-    request.config.pluginmanager.get_plugin("muster").runner.databases.take.__globals__["limits"].DATABASE_WAIT_MS = 20_000
+    request.config.pluginmanager.get_plugin("muster").runner.databases.take.__globals__["limits"].SERVER_WAIT_S = 20
     open("late", "w").close()
     test_a.connect()
 """
