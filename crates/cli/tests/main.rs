@@ -38,6 +38,7 @@ mod pytest_order;
 mod pytest_output;
 mod pytest_process_limit;
 mod pytest_reload;
+mod pytest_servers;
 mod pytest_skips;
 mod pytest_snapshots;
 mod pytest_teardowns;

@@ -101,6 +101,7 @@ run: tests may have changed either.
     drivers.py      ... and the drivers that connect to them
     sqlite_files.py ... and which files of SQLite count
     servers.py      ... and which other servers
+    listeners.py    ... and who listens on a port
     pools.py        thread pools that several runners would overload
     openblas.py     ... such as that of numpy
     outcome.py      from pytest's reports to one result

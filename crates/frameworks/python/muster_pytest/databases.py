@@ -20,7 +20,7 @@ import pytest
 from muster_pytest import gathering, limits, servers, sqlite_files
 from muster_pytest.drivers import SQLITE
 from muster_pytest.outcome import first_line
-from muster_pytest.peers import ANY_DATABASE, DATABASES
+from muster_pytest.peers import ANY_DATABASE, DATABASES, LASTING_DATA
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -48,7 +48,14 @@ class Databases:
         # False if the user says that tests can run side by side.
         self.is_exclusive = not (self.plugin.wishes.processes or runner.context.independent)
         self.may_give_way = self.is_in_test = False
+        # The keeper knows that all tests before this one have ended.
+        self.leads = False
         self.allowed: set[Database] = set()
+        # Those that it has taken after all earlier tests, and whether other runners would surely get the same.
+        self.taken_in_order: dict[Database, bool] = {}
+        # What the keeper and the other runners were last told.
+        self.is_shared = self.is_lasting = False
+        self.is_noted = True
         self.refused: Database | None = None
         self.refusals = 0
         self.in_aware_setup = False
@@ -72,9 +79,25 @@ class Databases:
         self.before_teardown()
         for database in [each for each in list(self.allowed) if each.kind == SQLITE and not sqlite_files.exists(each.host)]:
             self.allowed.remove(database)
+            self.taken_in_order.pop(database, None)
             with contextlib.suppress(OSError):
                 _lock(self.ports.descriptor, fcntl.LOCK_UN, 1, FIRST_LOCK + number_of(database))
         self.runner.gave_way |= self.refused is not None and self.may_give_way
+
+    def tell_keeper(self) -> None:
+        """Call before it may ask for more tests. If other runners have databases too, each probably has its own."""
+        if not (self.allowed or self.is_lasting):
+            return
+        peers, descriptor = self.ports.peers, self.ports.descriptor
+        if self.is_lasting != self.has_lasting_data():
+            self.is_lasting = not self.is_lasting
+            peers.write(descriptor, LASTING_DATA, b"+" if self.is_lasting else b"-")
+        taken = [*self.taken_in_order.values()]
+        if self.is_shared != (any(taken) or (bool(taken) and peers.count(descriptor, LASTING_DATA) <= 1)):
+            self.is_shared, self.is_noted = not self.is_shared, False
+            self.runner.connection.send({"type": "database", "shared": self.is_shared})
+            while not self.is_noted:
+                self.runner.hear()
 
     def stop(self) -> None:
         """Call after the last teardown. The hooks at the end of pytest must not fail."""
@@ -94,7 +117,7 @@ class Databases:
 
     def connected(self, made: Connection) -> None:
         database = made.database
-        if database in self.allowed:
+        if database in self.allowed or (database.kind == servers.OTHER and database.port in self.ports.outside.own_ports):
             return
         if self.in_aware_setup and (database.kind, database.name) in FOR_MAINTENANCE:
             self.allowed.add(database)
@@ -114,18 +137,30 @@ class Databases:
         self.ports.peers.note_database(self.ports.descriptor, row)
 
     def take(self, database: Database) -> bool:
-        """Returns false if another runner has it."""
+        """Returns false if another runner has it, or an earlier test may still need it."""
         # What is left of a refused test must not take it when it becomes free. A forked child lacks the locks of its parent.
         if self.refused is not None or _getpid() != self.pid:
             return self.refused is None
+        is_watched = self.runner.checks.sequence.only_worker and self.is_lasting_one(database)
         self.wait_for_first(database)
+        is_first = is_watched and self.is_first()
+        # Tests that start one server after another must not search for each.
+        is_for_all = is_watched and all(each.kind != servers.OTHER for each in list(self.allowed)) and servers.is_for_all(database)
+        if is_for_all and self.may_give_way and not is_first:
+            return False
         try:
             _lock(self.ports.descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, FIRST_LOCK + number_of(database))
         except OSError as error:
             # If a test has closed the descriptor, nobody knows.
             return not isinstance(error, (BlockingIOError, PermissionError))
         self.ports.peers.mark(self.ports.descriptor, ANY_DATABASE)
+        if is_first:
+            self.taken_in_order[database] = is_for_all
         return True
+
+    def is_first(self) -> bool:
+        sequence = self.runner.checks.sequence
+        return self.leads or bool(sequence.board.have_ended_before(sequence.last))
 
     def wait_for_first(self, database: Database) -> None:
         """Lets runners with earlier tests connect first, so that the tests of a database run in pytest's order."""
@@ -135,7 +170,7 @@ class Databases:
         board, peers, last = sequence.board, self.ports.peers, sequence.last
 
         def is_decided() -> bool:
-            return board.have_ended_before(last) or peers.count(self.ports.descriptor, ANY_DATABASE) > 0
+            return self.is_first() or peers.count(self.ports.descriptor, ANY_DATABASE) > 0
 
         server_ms = int(min(limits.SERVER_WAIT_S, self.ports.wait_s) * 1000)
         if not wait_until(is_decided, server_ms if database.kind == servers.OTHER else limits.DATABASE_WAIT_MS):
@@ -147,7 +182,10 @@ class Databases:
 
     def has_lasting_data(self) -> bool:
         """Whether this runner has used a database that a new process would not make again."""
-        return any(not self.is_of_slot(each) and (each.kind, each.name) not in FOR_MAINTENANCE for each in list(self.allowed))
+        return any(map(self.is_lasting_one, list(self.allowed)))
+
+    def is_lasting_one(self, database: Database) -> bool:
+        return not self.is_of_slot(database) and (database.kind, database.name) not in FOR_MAINTENANCE
 
     def can_interrupt(self) -> bool:
         return self.is_in_test and callable(signal.getsignal(signal.SIGINT))

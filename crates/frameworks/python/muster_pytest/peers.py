@@ -11,9 +11,10 @@ import weakref
 _read, _write, _fileno = os.pread, os.pwrite, socket.socket.fileno
 # The shared file has so many bytes for each port: one for each slot that has connected to it.
 COLUMNS = 64
-# Rows that are no ports: for the slots that have taken a database, and for each database by its checksum.
+# Rows that are no ports: for the slots that have taken a database, for each database by its checksum, and for slots with lasting data.
 ANY_DATABASE = 0
 DATABASES = range(1 << 16, 1 << 17)
+LASTING_DATA = DATABASES.stop
 
 
 class Sockets:

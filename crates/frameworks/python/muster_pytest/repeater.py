@@ -32,6 +32,17 @@ class Repeater:
         self.runner.checks.note_repeats(entry)
         self.run(entry, before, item)
 
+    def run_group_before(self, entry: Entry, item: pytest.Item) -> bool:
+        """A test that another runner has refused may need what its class or group has left there. False if nothing was run."""
+        sequence, group = self.runner.checks.sequence, entry.get("whole_group")
+        position = sequence.positions[entry["item"]]
+        if not (group and sequence.board.refused[position]):
+            return False
+        missing = {each for each in sequence.board.members(group, position) if sequence.names[each] not in sequence.ran}
+        if before := self.runner.checks.tests_at(missing):
+            self.run(entry, before, item)
+        return bool(before)
+
     def run(self, entry: Entry, before: list[tuple[str, pytest.Item]], item: pytest.Item | None) -> bool:
         """`item` comes next. False if some tests were left out."""
         runner, option = self.runner, self.runner.config.option

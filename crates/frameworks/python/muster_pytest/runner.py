@@ -4,7 +4,6 @@ import os
 import sys
 import threading
 import time
-import traceback
 from collections import deque
 
 import pytest
@@ -25,14 +24,6 @@ from muster_pytest.teardowns import DOUBT, Teardowns
 from muster_pytest.unrestored import Unrestored
 
 _exit, _environ, _monotonic = os._exit, os.environ, time.monotonic
-
-
-def broken(why):
-    """The framework, not a test, cannot go on."""
-    sys.__stderr__.write(f"muster: {why}\n")
-    traceback.print_exc(file=sys.__stderr__)
-    sys.__stderr__.flush()
-    _exit(wire.BROKEN)
 
 
 class Runner:
@@ -161,6 +152,8 @@ class Runner:
             self.guesses |= message["token"] == self.token
         elif kind == "recall":
             self.drop_given()
+        elif kind == "noted":
+            self.databases.is_noted = True
         elif kind == "stop":
             self.stopping = True
         else:
@@ -197,7 +190,7 @@ class Runner:
         except wire.Gone:
             _exit(wire.BROKEN if self.token is not None else 0)
         except Exception:
-            broken("the runner cannot go on")
+            wire.broken("the runner cannot go on")
         self.has_others = False
         self.give_back()
         self.databases.stop()
@@ -223,13 +216,13 @@ class Runner:
         if self.has_siblings and self.context.directory:
             self.ports.start(self.config, self.context.directory, entry.get("timeout_ms", 0))
             self.pools.before_test(entry)
-        self.has_others, self.gave_way = bool(entry.get("others")), False
+        self.has_others, self.gave_way, self.databases.leads = bool(entry.get("others")), False, bool(entry.get("leads"))
         is_check = entry.get("in_order") and test is not None
         spared = is_check and (self.teardowns.check(entry) or self.checks.spared(entry))
         if is_check and not spared:
             self.run_before(entry, test)
             spared = self.teardowns.failed_setup(entry)
-        if is_check:
+        if is_check or (test is not None and self.repeater.run_group_before(entry, test)):
             self.used = usage.now()
         self.token = entry["token"]
         self.connection.queue({"type": "start", "token": self.token})
@@ -330,6 +323,7 @@ class Runner:
         self.checks.is_timed = timing.is_noted(self.reports) and self.context.slots > 1
         has_contact = contacts.is_noted(self.reports) and self.context.slots > 1
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
+            self.checks.sequence.board.refused[self.checks.sequence.last] = 1
             self.leave()
             return {**result, "outcome": "elsewhere"}, ""
         if result["outcome"] == "failed":
@@ -486,6 +480,7 @@ class Runner:
         if self.token is None or self.connection.is_foreign():
             # One of those that run before the test that was asked for, or one in a child, as with pytest-forked.
             return
+        self.databases.tell_keeper()
         if self.attempt_failed and not self.given:
             # A plugin may run it again, so it is too early to ask for the next test.
             self.undecided = True

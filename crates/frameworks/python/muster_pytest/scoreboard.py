@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 # Of all columns.
-TEST_BYTES = 12
+TEST_BYTES = 13
 # Stays if the test ends its process.
 RUNNING = -1.0
 # Flags of a failure that waits for its check. Only a busy machine is in doubt; the tests before it were the right ones; it is a skip.
@@ -40,7 +40,9 @@ class Scoreboard:
         # It has left traces; a check with a sample must run it; it ran before such a failure in the same process.
         self.traces, self.planned, self.company = (memory[at * count : (at + 1) * count] for at in range(8, 11))
         # Its failure waits for a check. A keeper that is killed forgets this.
-        self.doubted = memory[11 * count :]
+        self.doubted = memory[11 * count : 12 * count]
+        # A runner has handed it to another one.
+        self.refused = memory[12 * count :]
 
     def share(self, directory: str) -> int:
         """Returns the descriptor that stays open."""

@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING
 
 from _pytest.runner import CallInfo
 
-from muster_pytest import drivers, timing
+from muster_pytest import drivers, listeners, timing
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from types import FrameType
 
 # Tests may replace these.
@@ -48,9 +48,9 @@ class Servers:
     def __init__(self) -> None:
         self.own_ports: set[int] = set()
 
-    def note_bound(self, server: socket.socket) -> None:
+    def note_bound(self, bound: socket.socket) -> None:
         with contextlib.suppress(OSError):
-            if type(address := _own_address(server)) is tuple:
+            if type(address := _own_address(bound)) is tuple:
                 self.own_ports.add(address[1])
 
     def reached_by(self, client: socket.socket, port: int) -> drivers.Connection | None:
@@ -62,15 +62,26 @@ class Servers:
         except OSError:
             return None
         if port in NAMED:
-            return drivers.connection(NAMED[port], host, port, "", client.close)
+            return server(host, port, host, True, client.close)
         frames = frames_of_test() if client.type == socket.SOCK_STREAM and not is_proxy(port) else []
         if not frames or (port in DATABASE_PORTS and not is_of_package(frames)):
             return None
-        if is_near(host, port):
-            return drivers.connection(OTHER, host, port, "", client.close)
-        # One name may have many addresses.
-        made = drivers.connection(OTHER, next(values_of("host", frames), host), port, "", client.close)
-        return made._replace(only_reads=WRITING.isdisjoint(map(str.upper, values_of("method", frames))))
+        # Reading local variables keeps their values alive, so it is done only if needed.
+        frames = [] if is_near(host, port) else frames
+        writes = not WRITING.isdisjoint(map(str.upper, values_of("method", frames)))
+        return server(host, port, next(values_of("host", frames), host), writes, client.close)
+
+
+def server(address: str, port: int, name: str, writes: bool, close: Callable[[], object]) -> drivers.Connection:
+    if address and (port in NAMED or is_near(address, port)):
+        return drivers.connection(NAMED.get(port, OTHER), address, port, "", close)
+    # One name may have many addresses.
+    return drivers.connection(OTHER, name, port, "", close)._replace(only_reads=not writes)
+
+
+def is_for_all(database: drivers.Database) -> bool:
+    """Whether it is certain that other runners would get the same server."""
+    return database.kind == OTHER and not (database.host == "localhost" and listeners.is_new(database.port))
 
 
 def is_proxy(port: int) -> bool:

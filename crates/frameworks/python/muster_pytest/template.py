@@ -8,7 +8,7 @@ from functools import partial
 
 from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, pools, sources, terminal, traces, wire
 from muster_pytest.replay import Replay, records
-from muster_pytest.runner import Runner, broken
+from muster_pytest.runner import Runner
 from muster_pytest.whole import FinishedSession, WholeSession
 
 _exit, _monotonic = os._exit, time.monotonic
@@ -121,7 +121,7 @@ class Template:
             hello = {"type": "hello", "role": "runner", "id": context.id, "key": context.key, "pid": os.getpid()}
             with contextlib.suppress(OSError, wire.Gone):
                 wire.Connection(context.socket, lambda: [hello])
-            broken("the forked process cannot become a runner")
+            wire.broken("the forked process cannot become a runner")
         return runner
 
     def announce(self, runner: int, pid: int) -> None:

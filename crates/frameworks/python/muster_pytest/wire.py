@@ -11,6 +11,8 @@ import os
 import resource
 import select
 import struct
+import sys
+import traceback
 
 from muster_pytest import limits
 
@@ -37,6 +39,14 @@ _length = struct.Struct(">I")
 
 # Exit code of a process that cannot go on; a test in flight has crashed with it.
 BROKEN = 70
+
+
+def broken(why):
+    """The framework, not a test, cannot go on."""
+    sys.__stderr__.write(f"muster: {why}\n")
+    traceback.print_exc(file=sys.__stderr__)
+    sys.__stderr__.flush()
+    _exit(BROKEN)
 
 
 class Gone(Exception):

@@ -120,6 +120,8 @@ class Runner:
         message = self.channel.receive()
         if message is not None:
             self.messages.append(message)
+            if message["type"] == "database":
+                self.channel.send("noted")
             if message["type"] == "result":
                 item = self.keeper.items[message["token"]]
                 self.results[item] = message

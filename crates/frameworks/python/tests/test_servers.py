@@ -129,3 +129,59 @@ def test_port_that_the_system_has_chosen_does_not_count(suite, keeper):
 def test_hook_that_sends_reports_is_not_stopped(suite, keeper, server):
     suite(conftest="def pytest_runtest_makereport(item): item.module.connect()")
     assert outcomes(keeper, "plain") == ["passed", "passed"]
+
+
+IMPATIENT = """
+def pytest_runtest_setup(item):
+    item.config.pluginmanager.get_plugin("muster").runner.databases.take.__globals__["limits"].SERVER_WAIT_S = 0.01
+"""
+
+
+def told(runner):
+    return [message["shared"] for message in runner.messages if message["type"] == "database"]
+
+
+@pytest.mark.parametrize(("leads", "outcome", "shared"), [(False, "elsewhere", []), (True, "passed", [True])])
+def test_server_is_taken_only_after_all_earlier_tests(suite, keeper, server, leads, outcome, shared):
+    suite(conftest=IMPATIENT)
+    keeper.load(env={"MUSTER_ONLY_WORKER": "1"})
+    runner = keeper.fork(1, 2)
+    assert runner.run("test_a.py::test_get", others=True, leads=leads)[0]["outcome"] == outcome
+    assert told(runner) == shared
+
+
+OWN = """
+import subprocess, sys, test_a
+def test_first(): pass
+def test_starts():
+    code = f"import socket; server = socket.create_server({test_a.ADDRESS}); print(flush=True); input()"
+    with subprocess.Popen([sys.executable, "-c", code], stdin=-1, stdout=-1) as program:
+        program.stdout.readline()
+        test_a.connect()
+        program.communicate(b"\\n")
+"""
+
+
+def test_server_that_a_test_has_started_is_taken_at_any_time(suite, keeper, server):
+    server.close()
+    suite(conftest=IMPATIENT, test_0=OWN)
+    _, starts = keeper.load("test_0.py", env={"MUSTER_ONLY_WORKER": "1"})
+    assert keeper.fork(1, 2).run(starts, others=True)[0]["outcome"] == "passed"
+
+
+FILES = """
+import sqlite3, pytest
+@pytest.mark.parametrize("name", ["one", "other", "one"])
+def test_opens(name): sqlite3.connect(f"{name}.db").execute("create table if not exists orders (id)")
+"""
+
+
+def test_order_no_longer_counts_if_each_runner_has_a_database(suite, keeper):
+    suite(test_a=FILES)
+    one, other, again = keeper.load(env={"MUSTER_ONLY_WORKER": "1"})
+    first, second = keeper.fork(0, 2), keeper.fork(1, 2)
+    first.run(one, others=True)
+    assert told(first) == [True]
+    second.run(other, others=True)
+    first.run(again, others=True)
+    assert (told(first), told(second)) == ([True, False], [])

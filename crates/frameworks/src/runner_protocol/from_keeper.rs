@@ -27,6 +27,8 @@ pub enum KeeperMessage {
     },
     /// Takes back the tests that a runner has not begun.
     Recall {},
+    /// Answers a runner that has told of its database.
+    Noted {},
     /// Tells a runner to exit.
     Stop {},
 }
@@ -109,6 +111,9 @@ pub struct Item {
     /// The runner may answer that the test must run elsewhere.
     #[serde(default, skip_serializing_if = "is_default")]
     pub others: bool,
+    /// All earlier tests of the suite on this machine have ended, or this runner has them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub leads: bool,
     /// Time after which the keeper stops the test; 0 = never.
     #[serde(default, skip_serializing_if = "is_default")]
     pub timeout_ms: u64,

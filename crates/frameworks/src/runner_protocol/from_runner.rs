@@ -62,6 +62,11 @@ pub enum RunnerMessage {
     },
     /// A test of the batch's company has begun or ended.
     Companion {},
+    /// A runner has taken a database or server, or has learnt that it is its own.
+    Database {
+        /// Tests of other runners may need it, and none of those is listed earlier.
+        shared: bool,
+    },
     /// A runner has dropped the tests that it had not begun.
     Recalled {
         /// One of them whose start it had already announced.

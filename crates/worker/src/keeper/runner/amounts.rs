@@ -5,8 +5,7 @@ use muster_proto::v1::Start;
 
 use super::super::needs::Needs;
 use super::super::state::{Keeper, Now};
-use super::doubt::held_by;
-use super::process::Runner;
+use super::process::{Runner, held_by};
 use super::waiting::{index_of, run_of};
 
 impl Keeper {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use muster_proto::v1::Start;
 
 use super::process::Opening;
-use super::waiting::{Waiting, file_of};
+use super::waiting::{Waiting, file_of, index_at, place_of};
 use crate::limits::GAP_WAIT_MS_MAX;
 
 /// Weight of the history in the average duration of a suite's tests.
@@ -51,7 +51,7 @@ impl Suite {
             group.file.take_if(|file| file != file_of(start));
             begin = group.begin;
         }
-        u64::from(begin) << 32 | u64::from(index)
+        place_of(begin, index)
     }
 
     /// Returns true if a runner that stands `at` a test of this group has run later tests than the one at `next`. A group
@@ -72,11 +72,6 @@ impl Suite {
         let until_ms = self.gap_until_ms.or_else(|| waits_at_ms.map(|now_ms| now_ms + GAP_WAIT_MS_MAX));
         self.gap_until_ms = until_ms.filter(|_| next.is_empty());
     }
-}
-
-/// Returns the index of the test at this position.
-pub(super) fn index_at(place: u64) -> u32 {
-    place as u32
 }
 
 /// All suites, by run key.

@@ -6,11 +6,9 @@ use std::collections::{BTreeSet, VecDeque};
 use muster_proto::v1::Start;
 
 use super::super::state::{Keeper, Now};
-use super::backlog::index_at;
-use super::doubt::held_by;
 use super::order::{Check, reachable};
-use super::process::Runner;
-use super::waiting::{index_of, run_of};
+use super::process::{Runner, held_by};
+use super::waiting::{index_at, index_of, run_of};
 
 impl Keeper {
     /// Gives the slot's runner the failures that it can check. Returns true if it must get no other tests now.

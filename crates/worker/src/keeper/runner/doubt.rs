@@ -7,7 +7,7 @@ use muster_proto::v1::Start;
 use super::super::state::{Keeper, Slot};
 use super::order::Check;
 use super::pick::program_of;
-use super::process::Runner;
+use super::process::{Runner, held_by};
 use super::suite::ORDINARY;
 use super::waiting::{file_of, index_of, run_of};
 use crate::limits::CHECKED_FAILURES_MAX;
@@ -38,10 +38,6 @@ fn join_checks(doubtful: &mut BTreeMap<(u64, u64), Check>, queue: &VecDeque<Star
             doubtful.entry(key(start)).and_modify(|check| check.shared = true);
         }
     }
-}
-
-pub(super) fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
-    runner.current.iter().map(|current| &current.start).chain(&runner.fed).chain(&runner.reserved)
 }
 
 /// Number of confirmed failures, by run and file. It is `None` once a test of the file has passed its check.

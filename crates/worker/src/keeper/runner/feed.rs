@@ -154,13 +154,13 @@ impl Keeper {
         let run = first.task.unwrap_or_default().run;
         let group = batch.last().map_or(0, |start| start.group);
         let (whole, others) = (self.stays_whole(run, group), self.can_go_elsewhere(first));
+        let leads_until = self.first_open_elsewhere(run, slot);
         let whole_groups: Vec<u32> =
             batch.iter().map(|start| if self.stays_whole(run, start.group) { start.group } else { 0 }).collect();
         // One process repeats the earlier tests for the whole batch.
         let wide =
             batch.iter().any(|start| self.runners.doubtful.get(&(run, start.token)).is_some_and(|check| check.wide));
         let program = self.program(first).cloned();
-        let program = program.as_ref();
         let gpus = if self.is_whole(run) { self.gpu_variables(slot) } else { Vec::new() };
         let gpus: Vec<_> = gpus.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
@@ -194,15 +194,16 @@ impl Keeper {
                     settled,
                     confirms,
                     others,
+                    leads: index < leads_until,
                     timeout_ms: start.timeout_ms,
                     traceparent,
                     env: if start.gpus > 0 { gpus.clone() } else { Vec::new() },
                 }
             })
             .collect();
-        let alone = runner.isolated || program.is_some_and(|program| program.alone);
+        let alone = runner.isolated || program.as_ref().is_some_and(|program| program.alone);
         let company = if items[0].in_order { company_of(&batch) } else { Vec::new() };
-        let program = program.map(|program| Program::of(program_of(first), program));
+        let program = program.as_ref().map(|program| Program::of(program_of(first), program));
         let parts = in_parts(Batch { items, program, alone, company, more: false });
         let told = parts.into_iter().all(|part| hub.tell(runner.id, &KeeperMessage::Run(part)));
         (runner.wants, runner.group) = (false, group);
@@ -221,7 +222,9 @@ impl Keeper {
     /// Answers a runner that asks for tests while there are none for it.
     pub(super) fn answer_nothing(&mut self, slot: usize, now: Now, last: bool) {
         let at_once = self.slots[slot].runner.as_ref().and_then(|runner| self.answer_at_once(runner));
-        let may_get_more = at_once.is_none() && self.may_take_over(slot);
+        let at_once = at_once.or_else(|| self.answer_after_hold(self.slots[slot].runner.as_ref()?, now));
+        let expects_refusals = self.slots[slot].runner.as_ref().is_some_and(|runner| self.expects_refusals(runner));
+        let may_get_more = expects_refusals || (at_once.is_none() && self.may_take_over(slot));
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
         let Some(since) = runner.holds_since_ms else {
             let ending = self.runners.templates.get(&runner.run_id).is_none_or(|template| template.ending);
@@ -231,7 +234,7 @@ impl Keeper {
             return;
         };
         let until_ms = runner.stay.until_ms().unwrap_or(since + RUNNER_HOLD_MS_MAX);
-        let long = until_ms <= now.monotonic_ms;
+        let long = until_ms <= now.monotonic_ms && !expects_refusals;
         let is_over = last || long || (self.runners.drained.contains(&runner.run) && !may_get_more) || self.finishing;
         let Some(answer) = is_over.then_some(KeeperMessage::Drained {}).or(at_once) else { return };
         if matches!(answer, KeeperMessage::Drained {}) {

@@ -4,6 +4,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use muster_proto::v1::Start;
 
+use super::front;
 use super::waiting::{Pace, Stand, Waiting, file_of, index_of};
 use crate::limits::{CATCH_UP_US_MAX, STRETCH_CUT_US, STRETCH_LEAD_PARTS, STRETCH_LONG_PARTS, STRETCH_LONG_US};
 
@@ -37,7 +38,11 @@ impl Gap {
     /// Leaves out the rest of a group that stays with its runner. Idle slots ask after every test, so walking through it
     /// would take quadratic time.
     pub(super) fn all(waiting: &Waiting, others: &[Stand], pace: Pace) -> Vec<Self> {
-        let mut stands: Vec<Stand> = others.iter().filter(|other| other.at.is_some()).copied().collect();
+        let keeps_order = others.iter().any(|other| other.keeps_order);
+        let mut stands: Vec<Stand> = match keeps_order {
+            true => front::stands(waiting, others),
+            false => others.iter().filter(|other| other.at.is_some()).copied().collect(),
+        };
         stands.sort_by_key(|stand| stand.at);
         let owners = std::iter::once(None).chain(stands.iter().copied().map(Some));
         let ends = stands.iter().filter_map(|stand| stand.at).map(Included).chain([Unbounded]);
@@ -47,7 +52,7 @@ impl Gap {
             let stays = owner.is_some_and(|owner| edges.iter().all(|start| pace.together(owner.group, start.group)));
             (!stays).then(|| Self::of(owner, tests, pace))
         };
-        owners.zip(ends).filter_map(gap).collect()
+        owners.zip(ends).skip(usize::from(keeps_order)).filter_map(gap).collect()
     }
 
     fn of<'a>(owner: Option<Stand>, tests: impl Iterator<Item = (&'a u64, &'a Start)> + Clone, pace: Pace) -> Self {

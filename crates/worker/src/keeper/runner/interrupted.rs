@@ -9,9 +9,8 @@ use muster_proto::limits::COMPANY_BYTES_MAX;
 use muster_proto::v1::Start;
 
 use super::super::state::Keeper;
-use super::doubt::held_by;
 use super::pick::program_of;
-use super::process::Runner;
+use super::process::{Runner, held_by};
 use super::waiting::run_of;
 use crate::limits::COMPANY_CHECKS_MAX;
 

@@ -162,6 +162,8 @@ pub(crate) struct Runner {
     pub(super) wanted_back: BTreeSet<u64>,
     /// True if a new process could not replace the runner cheaply.
     pub(super) keeps_process: bool,
+    /// True if it has a database or server that the suite shares, and has taken it in the listed order.
+    pub(super) has_database: bool,
     /// Time when the framework ended its session. The runner executes no more tests after that.
     pub(super) session_over_ms: Option<u64>,
     /// Groups that are pinned to this runner: it was created for them, or has had tests of them.
@@ -178,6 +180,11 @@ pub(crate) struct Runner {
     pub(super) stdio: Option<File>,
     /// Bytes of that file that belong to ended tests.
     pub(super) stdio_told_bytes: u64,
+}
+
+/// Returns the tests that the runner has and has not ended.
+pub(super) fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
+    runner.current.iter().map(|current| &current.start).chain(&runner.fed).chain(&runner.reserved)
 }
 
 impl Runner {

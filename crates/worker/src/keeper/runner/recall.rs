@@ -9,8 +9,7 @@ use muster_frameworks::runner_protocol::KeeperMessage;
 use muster_proto::v1::Start;
 
 use super::super::state::{Keeper, Now, Slot};
-use super::doubt::held_by;
-use super::process::Runner;
+use super::process::{Runner, held_by};
 use crate::limits::RECALL_MS;
 
 impl Keeper {
@@ -41,7 +40,7 @@ impl Keeper {
         self.runners_of(runner.run).any(|other| other.id != runner.id && other.keeps_process && other.told_drained)
     }
 
-    /// Returns true if the slot's runner may still get tests from a recall. It keeps its fixtures until that is clear.
+    /// Returns true if the slot's runner may still get tests from others. It keeps its fixtures until that is clear.
     pub(super) fn may_take_over(&self, slot: usize) -> bool {
         let Some(runner) = self.slots[slot].runner.as_ref().filter(|runner| runner.at.is_some()) else { return false };
         let may_give = |other: &&Runner| {
@@ -53,7 +52,8 @@ impl Keeper {
                 && other.catch_up.tokens.is_empty()
                 && other.fed.back().is_some_and(|start| !is_bound(start))
         };
-        self.runners_of(runner.run).find(may_give).is_some_and(|other| !self.another_has_torn_down(other))
+        self.expects_refusals(runner)
+            || self.runners_of(runner.run).find(may_give).is_some_and(|other| !self.another_has_torn_down(other))
     }
 
     /// Recalls the tests of the slot's runner, if that is due.

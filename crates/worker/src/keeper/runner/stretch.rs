@@ -7,9 +7,9 @@
 
 use std::ops::Bound::{Excluded, Unbounded};
 
-use super::backlog::index_at;
+use super::front;
 use super::gap::Gap;
-use super::waiting::{Pace, Stand, Waiting};
+use super::waiting::{Pace, Stand, Waiting, end_of_group, index_at};
 use crate::limits::{
     STRETCH_AHEAD_FACTOR, STRETCH_RENEWAL_US, STRETCH_TESTS_MAX, STRETCH_UNKNOWN_TESTS_MAX, STRETCH_US,
 };
@@ -17,8 +17,20 @@ use crate::limits::{
 /// Returns the positions of the next tests for a runner that stands at `own`. `others` are the other runners of the
 /// suite.
 pub(super) fn next(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Vec<u64> {
-    let from = going_on(waiting, own, others).or_else(|| taking_over(waiting, own, others, pace));
-    from.map_or_else(Vec::new, |from| batch(waiting, from, others, pace))
+    let from = match own.keeps_order {
+        true => front::in_order(waiting, own, others),
+        false => going_on(waiting, own, others).or_else(|| taking_over(waiting, own, others, pace)),
+    };
+    let Some(from) = from else { return Vec::new() };
+    let mut places = batch(waiting, from, others, pace);
+    if own.keeps_order {
+        let listed = places.iter().zip(index_at(from)..).take_while(|(place, index)| index_at(**place) == *index);
+        places.truncate(listed.count());
+    } else if others.iter().any(|other| other.keeps_order) && front::first_free(waiting).is_none_or(|free| from < free)
+    {
+        places.retain(|place| *place < end_of_group(from));
+    }
+    places
 }
 
 /// Returns true if the waiting tests can be divided among `count` runners.
@@ -42,7 +54,8 @@ fn going_on(waiting: &Waiting, own: Stand, others: &[Stand]) -> Option<u64> {
     let at = own.at?;
     let (next, _) = waiting.range((Excluded(at), Unbounded)).next()?;
     let is_anothers = others.iter().filter_map(|other| other.at).any(|other| at < other && other < *next);
-    (!is_anothers).then_some(*next)
+    let is_reserved = others.iter().any(|other| other.keeps_order) && front::is_reserved(waiting, at, *next);
+    (!is_anothers && !is_reserved).then_some(*next)
 }
 
 /// Returns the first test of the best part of a gap to take over.

@@ -9,9 +9,9 @@ use super::super::attempt::not_started;
 use super::super::needs::Needs;
 use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
-use super::process::{Current, Runner, Stage, Template};
+use super::process::{Current, Runner, Stage, Template, held_by};
 use super::stretch;
-use super::waiting::{Pace, Stand};
+use super::waiting::{Pace, Stand, index_of};
 use crate::limits::{
     QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LOW, STRETCH_RENEWAL_US, SUITE_TURN_MS,
 };
@@ -155,7 +155,7 @@ impl Keeper {
 
     /// Returns true if the runner is one of several, and will not need more tests soon.
     fn is_busy(&self, runner: &Runner, now: Now) -> bool {
-        stand(runner, self.pace(runner.run), now).busy_us > RECALL_MS * 1_000 && !self.is_whole(runner.run)
+        busy_us(runner, self.pace(runner.run), now) > RECALL_MS * 1_000 && !self.is_whole(runner.run)
     }
 
     fn goes_back(&self, runner: &Runner, next: u64) -> bool {
@@ -169,7 +169,7 @@ impl Keeper {
         let Some(suite) = self.runners.suites.known.get(&runner.run) else { return false };
         let is_rare = suite.runners <= QUICK_RENEWALS_PER_SLOT * self.runners_max(runner.run)
             || runner.since_ms + SUITE_TURN_MS <= now.monotonic_ms;
-        is_rare && !runner.keeps_process && !suite.one_runner
+        is_rare && !runner.keeps_process && !runner.has_database && !suite.one_runner
     }
 
     /// Returns the position of the first waiting test after the runner's last one.
@@ -183,7 +183,7 @@ impl Keeper {
         let Some(suite) = self.runners.suites.known.get(&runner.run) else { return Vec::new() };
         let pace = self.pace(runner.run);
         let others = self.stands(runner.run, Some(slot), now);
-        let next = stretch::next(&suite.waiting, stand(runner, pace, now), &others, pace);
+        let next = stretch::next(&suite.waiting, self.stand(runner, now), &others, pace);
         let renews =
             next.first().is_some_and(|first| self.goes_back(runner, *first) && self.can_be_replaced(runner, now));
         if renews && stretch::is_nearly_done(&suite.waiting, &others, pace) { Vec::new() } else { next }
@@ -204,12 +204,30 @@ impl Keeper {
 
     /// Returns the positions of a suite's runners, except the runner in slot `but`.
     fn stands(&self, run: u64, but: Option<usize>, now: Now) -> Vec<Stand> {
-        let pace = self.pace(run);
-        let others = self.slots.iter().enumerate().filter(|(slot, _)| Some(*slot) != but);
-        let ordinary = others.filter(|(_, slot)| self.is_ordinary(run, slot.held.needs()));
+        self.suite_runners(run, but).map(|runner| self.stand(runner, now)).collect()
+    }
+
+    /// Returns the runners among which a suite is divided, except the runner in slot `but`.
+    pub(super) fn suite_runners(&self, run: u64, but: Option<usize>) -> impl Iterator<Item = &Runner> {
+        let others = self.slots.iter().enumerate().filter(move |(slot, _)| Some(*slot) != but);
+        let ordinary = others.filter(move |(_, slot)| self.is_ordinary(run, slot.held.needs()));
         let runners = ordinary.filter_map(|(_, slot)| slot.runner.as_ref());
-        let runners = runners.filter(|runner| runner.run == run && !runner.isolated && !runner.stopping);
-        runners.map(|runner| stand(runner, pace, now)).collect()
+        runners.filter(move |runner| runner.run == run && !runner.isolated && !runner.stopping)
+    }
+
+    /// Returns the position of a runner, and the time until it is free.
+    fn stand(&self, runner: &Runner, now: Now) -> Stand {
+        let Runner { at, group, has_database, .. } = *runner;
+        Stand {
+            at,
+            group,
+            opening_us: if runner.opening.group == group { runner.opening.us } else { 0 },
+            busy_us: busy_us(runner, self.pace(runner.run), now),
+            goal: runner.catch_up.goal,
+            first_held: held_by(runner).map(index_of).min(),
+            keeps_order: self.keeps_order(runner),
+            has_database,
+        }
     }
 
     /// Handles a runner for which there are no tests. It is told as soon as this is certain, so that it does the final
@@ -349,8 +367,7 @@ impl Keeper {
     }
 }
 
-/// Returns the position of a runner, and the time until it is free.
-fn stand(runner: &Runner, pace: Pace, now: Now) -> Stand {
+fn busy_us(runner: &Runner, pace: Pace, now: Now) -> u64 {
     let fed_us: u64 = runner.fed.iter().map(|start| pace.of(start)).sum();
     let left_us = |current: &Current| {
         let ran_us = now.monotonic_us.saturating_sub(current.started_us);
@@ -360,7 +377,5 @@ fn stand(runner: &Runner, pace: Pace, now: Now) -> Stand {
         // A test that takes longer than expected is assumed to be half done.
         pace.of(&current.start).checked_sub(ran_us).unwrap_or(ran_us)
     };
-    let busy_us = fed_us + runner.current.iter().map(left_us).sum::<u64>();
-    let opening_us = if runner.opening.group == runner.group { runner.opening.us } else { 0 };
-    Stand { at: runner.at, group: runner.group, opening_us, busy_us, goal: runner.catch_up.goal }
+    fed_us + runner.current.iter().map(left_us).sum::<u64>()
 }

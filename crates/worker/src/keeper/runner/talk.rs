@@ -97,6 +97,7 @@ impl Keeper {
             Some(RunnerMessage::Want { items, ordered }) => self.runner_wants(slot, now, items, ordered),
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
             Some(RunnerMessage::Companion {}) => self.companion_moved(slot, now),
+            Some(RunnerMessage::Database { shared }) => self.note_database(slot, shared),
             Some(RunnerMessage::Recalled { token }) => return self.runner_gave_back(slot, token),
             Some(RunnerMessage::Result(result)) if result.outcome == Outcome::Elsewhere => {
                 return self.belongs_elsewhere(slot, now, &result);

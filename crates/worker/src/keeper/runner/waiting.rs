@@ -11,6 +11,25 @@ use crate::limits::STRETCH_US;
 /// each other.
 pub(super) type Waiting = BTreeMap<u64, Start>;
 
+/// Returns the position of a test. `begin` is the first index of its group if that stays whole, otherwise its own.
+pub(super) fn place_of(begin: u32, index: u32) -> u64 {
+    u64::from(begin) << 32 | u64::from(index)
+}
+
+/// Returns the index of the test at this position.
+pub(super) fn index_at(place: u64) -> u32 {
+    place as u32
+}
+
+pub(super) fn begin_at(place: u64) -> u32 {
+    (place >> 32) as u32
+}
+
+/// Returns a position behind this test and the rest of its whole group, and before all later tests.
+pub(super) fn end_of_group(place: u64) -> u64 {
+    place_of(begin_at(place), u32::MAX)
+}
+
 /// Position of a runner in its suite.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Stand {
@@ -24,6 +43,12 @@ pub(super) struct Stand {
     pub(super) busy_us: u64,
     /// Index of a test that the runner will check after the earlier ones; 0 if there is none.
     pub(super) goal: u32,
+    /// Lowest index of the tests that it has not ended.
+    pub(super) first_held: Option<u32>,
+    /// True if it must not pass a test that has not ended.
+    pub(super) keeps_order: bool,
+    /// True if it has taken a shared database in the listed order.
+    pub(super) has_database: bool,
 }
 
 /// Known facts about the duration of tests.

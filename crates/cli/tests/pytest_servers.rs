@@ -1,0 +1,69 @@
+//! Tests that use a server which was running before them. It sees them in pytest's order.
+
+use std::net::TcpListener;
+
+use crate::support::suite::Suite;
+
+/// Each use of the server is a line in a file. Bytes hide that file from muster's search.
+const CONFTEST: &str = "\
+import socket, pytest
+
+@pytest.fixture(scope='session')
+def api():
+    with socket.create_connection(('127.0.0.1', PORT)), open(b'requests', 'a', buffering=1) as file:
+        print('login', file=file)
+        yield lambda word: print(word, file=file)
+        print('logout', file=file)
+";
+
+const SLOW: &str = "import time\ndef test_slow(): time.sleep(0.5)\n";
+
+fn sends(word: &str) -> String {
+    format!("def test_{word}(api): api('{word}')\n")
+}
+
+/// Runs the files on several numbers of slots, and compares what the server gets.
+fn assert_order(files: &[(&str, &str)], expected: &str) {
+    // Ports that the system gives away do not count.
+    let mut ports = (20_000 + std::process::id() % 10_000..32_768).filter_map(|port| u16::try_from(port).ok());
+    let server = ports.find_map(|port| TcpListener::bind(("127.0.0.1", port)).ok()).expect("a free port");
+    let conftest = CONFTEST.replace("PORT", &server.local_addr().expect("its address").port().to_string());
+    for slots in ["2", "5"] {
+        let Some(suite) = Suite::new(&[files, &[("conftest.py", &conftest)]].concat()) else { return };
+        suite.muster(&["--slots", slots]).exits(0);
+        let requests = suite.sandbox.read("requests").replace('\n', " ");
+        assert_eq!(requests, format!("login {expected} logout "), "on {slots} slots");
+    }
+}
+
+#[test]
+fn slot_with_the_server_passes_no_test() {
+    let quick = "import pytest\n@pytest.mark.parametrize('number', range(20))\ndef test_quick(number): pass\n";
+    let class =
+        "import time\nclass TestShop:\n    def test_slow(self): time.sleep(0.5)\n    def test_b(self, api): api('b')\n";
+    let (first, last) = (sends("a") + quick, format!("{quick}{}", sends("c")));
+    assert_order(&[("test_a.py", &first), ("test_b.py", class), ("test_c.py", &last)], "a b c");
+}
+
+#[test]
+fn later_test_does_not_take_the_server_first() {
+    let first = format!("import time\ndef test_slow(): time.sleep(4)\n{}", sends("a"));
+    let first = first.replace("def test_a(api)", "def test_more(): time.sleep(0.1)\ndef test_a(api)");
+    assert_order(&[("test_a.py", &first), ("test_b.py", &(sends("b") + SLOW)), ("test_c.py", &sends("c"))], "a b c");
+}
+
+#[test]
+fn files_that_share_a_variable_pass_no_file() {
+    let sets = format!("import state\ndef test_login(): state.token = 'key'\n{}", sends("a"));
+    let reads = format!("import state\ndef test_token(): assert state.token\n{}", sends("c"));
+    let files =
+        [("state.py", "token = None\n"), ("test_a.py", &sets), ("test_b.py", &sends("b")), ("test_c.py", &reads)];
+    assert_order(&files, "a b c");
+}
+
+#[test]
+fn class_keeps_its_state_when_it_moves() {
+    let class =
+        "class TestShop:\n    def test_plan(self): type(self).word = 'b'\n    def test_b(self, api): api(self.word)\n";
+    assert_order(&[("test_a.py", &(sends("a") + SLOW)), ("test_b.py", class)], "a b");
+}
