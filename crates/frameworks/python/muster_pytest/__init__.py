@@ -93,7 +93,7 @@ run: tests may have changed either.
     warm_up.py      ... which may have to fill a slow cache again
     added.py        tests that plugins add while others run
     again.py        tests that plugins run again
-    artifacts.py    fixtures that would delete the screenshots of other runners
+    artifacts.py    the screenshots of other runners, and of tests that have moved
     elsewhere.py    tests whose fixture only another runner can have
     ports.py        tests that take turns with a port
     peers.py        ... and servers that several runners use
@@ -101,6 +101,7 @@ run: tests may have changed either.
     drivers.py      ... and the drivers that connect to them
     sqlite_files.py ... and which files of SQLite count
     servers.py      ... and which other servers
+    clients.py      ... also those of browsers, gRPC and programs
     listeners.py    ... and who listens on a port
     pools.py        thread pools that several runners would overload
     openblas.py     ... such as that of numpy

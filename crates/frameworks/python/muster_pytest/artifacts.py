@@ -1,4 +1,4 @@
-"""Plugins whose session fixture deletes the screenshots of the last run. In a later process it would delete those of this run."""
+"""Keeps the screenshots of a run as pytest would have left them."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-# The name of the fixture, by its module.
+# Session fixtures that delete the screenshots of the last run, by their module. In a later process they would delete those of this run.
 CLEANERS = {
     "pytest_playwright.pytest_playwright": "delete_output_dir",
     "pytest_playwright_asyncio.pytest_playwright": "delete_output_dir",
@@ -39,3 +39,23 @@ def is_first(name: str, directory: str) -> bool:
     except OSError:
         return False
     return True
+
+
+class Screenshots:
+    """pytest-playwright takes a test that moves to another runner for a failure, and keeps its screenshot and trace."""
+
+    def __init__(self) -> None:
+        self.folder = ""
+
+    def before_teardown(self, item: Any) -> None:
+        """Only the plugin's own fixture names a folder for each test."""
+        self.folder = ""
+        if "output_path" in (getattr(item, "funcargs", None) or ()):
+            *_, fixture = item._request._arg2fixturedefs.get("output_path") or [None]
+            if fixture and getattr(fixture.func, "__module__", "").startswith("pytest_playwright"):
+                self.folder = item.funcargs["output_path"]
+
+    def discard(self) -> None:
+        if self.folder:
+            shutil.rmtree(self.folder, ignore_errors=True)
+        self.folder = ""

@@ -39,10 +39,14 @@ class Database(NamedTuple):
 class Call(NamedTuple):
     """A call of a driver that has connected."""
 
-    # For a method, its object.
-    first: Any
+    arguments: tuple[Any, ...]
     named: dict[str, Any]
     result: Any
+
+    @property
+    def first(self) -> Any:
+        """For a method, its object."""
+        return self.arguments[0] if self.arguments else None
 
 
 class Connection(NamedTuple):
@@ -162,6 +166,7 @@ class Drivers:
     """A finder of modules that wraps each driver when it is imported."""
 
     def __init__(self) -> None:
+        self.readers = DRIVERS
         self.project = ""
         # The first one that was used before there was a listener.
         self.loaded_with: Database | None = None
@@ -169,15 +174,16 @@ class Drivers:
         # Gets the name of every module that is looked for.
         self.on_import: Callable[[str], None] | None = None
 
-    def watch(self) -> None:
+    def watch(self, clients: dict[str, dict[str, Reader]]) -> None:
+        self.readers = DRIVERS | clients
         sys.meta_path.insert(0, self)
-        for name in DRIVERS.keys() & sys.modules.keys():
+        for name in self.readers.keys() & sys.modules.keys():
             self.wrap(name, sys.modules[name])
 
     def find_spec(self, name: str, path: Any = None, target: ModuleType | None = None) -> ModuleSpec | None:
         if self.on_import is not None:
             self.on_import(name)
-        if name not in DRIVERS or self not in sys.meta_path:
+        if name not in self.readers or self not in sys.meta_path:
             return None
         later = (finder for finder in sys.meta_path[sys.meta_path.index(self) + 1 :] if hasattr(finder, "find_spec"))
         spec = next(filter(None, (finder.find_spec(name, path, target) for finder in later)), None)
@@ -192,16 +198,16 @@ class Drivers:
         self.wrap(name, module)
 
     def wrap(self, name: str, module: ModuleType) -> None:
-        for path, read in DRIVERS[name].items():
+        for path, read in self.readers[name].items():
             kind, _, function = path.rpartition(".")
             owner = vars(module).get(kind) if kind else module
             if hasattr(owner, function):
-                setattr(owner, function, self.watched(getattr(owner, function), read))
+                setattr(owner, function, self.watched(getattr(owner, function), read, read in BEFORE or name not in DRIVERS))
 
-    def watched(self, original: Callable[..., Any], read: Reader) -> Callable[..., Any]:
+    def watched(self, original: Callable[..., Any], read: Reader, before: bool) -> Callable[..., Any]:
         def function(*arguments: Any, **named: Any) -> Any:
             __tracebackhide__ = True
-            if read in BEFORE:
+            if before:
                 self.note(read, arguments, named, None)
                 return original(*arguments, **named)
             return self.note(read, arguments, named, original(*arguments, **named))
@@ -215,13 +221,13 @@ class Drivers:
 
     def note(self, read: Reader, arguments: tuple[Any, ...], named: dict[str, Any], result: Any) -> Any:
         try:
-            made = read(Call(arguments[0] if arguments else None, named, result))
+            made = read(Call(arguments, named, result))
         except Exception:  # noqa: BLE001 - a mock stands for the connection, or the driver has changed.
             return result
         if made is None or (made.database.kind == SQLITE and not sqlite_files.has_fixed_name(made.database.host, self.project)):
             return result
         if self.listener is not None:
             self.listener(made)
-        elif self.loaded_with is None:
+        elif self.loaded_with is None and not made.only_reads:
             self.loaded_with = made.database
         return result

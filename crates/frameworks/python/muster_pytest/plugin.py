@@ -10,7 +10,8 @@ import pytest
 
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
-from muster_pytest import artifacts, bottlenecks, contacts, early, guards, junit, rewriting, scheduler, skips, snapshots, timing, usage
+from muster_pytest import artifacts, bottlenecks, clients, contacts, early, guards, junit, rewriting, scheduler, skips, snapshots, timing
+from muster_pytest import usage
 from muster_pytest.ahead import Helpers
 from muster_pytest.drivers import Drivers
 from muster_pytest.finalizers import Finalizers
@@ -44,7 +45,7 @@ class Plugin:
         self.finalizers = Finalizers()
         if not context.one_slot:
             self.rewritten.start()
-            self.drivers.watch()
+            self.drivers.watch(clients.readers())
             shortcuts.install_for_loading()
         self.loops = loops.Loops(self.loading)
         self.around = loops.Around(self.loops, self.list_and_serve)

@@ -11,6 +11,7 @@ from _pytest.runner import CallInfo
 
 from muster_pytest import capture, contacts, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing, usage, wire
 from muster_pytest.added import Added
+from muster_pytest.artifacts import Screenshots
 from muster_pytest.attempts import Allure
 from muster_pytest.checks import Checks
 from muster_pytest.databases import Databases
@@ -85,7 +86,7 @@ class Runner:
         self.ports = Ports(context.slot)
         self.databases = Databases(self)
         self.pools = pools.Share(context)
-        self.unrestored = Unrestored()
+        self.unrestored, self.screenshots = Unrestored(), Screenshots()
         self.has_siblings = context.slots > 1
         self.repeater, self.teardowns = Repeater(self), Teardowns(self)
         self.words = self.captured = self.allure = self.shown = None
@@ -324,6 +325,7 @@ class Runner:
         has_contact = contacts.is_noted(self.reports) and self.context.slots > 1
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
             self.checks.sequence.board.refused[self.checks.sequence.last] = 1
+            self.screenshots.discard()
             self.leave()
             return {**result, "outcome": "elsewhere"}, ""
         if result["outcome"] == "failed":
@@ -481,6 +483,7 @@ class Runner:
             # One of those that run before the test that was asked for, or one in a child, as with pytest-forked.
             return
         self.databases.tell_keeper()
+        self.screenshots.before_teardown(self.item)
         if self.attempt_failed and not self.given:
             # A plugin may run it again, so it is too early to ask for the next test.
             self.undecided = True
