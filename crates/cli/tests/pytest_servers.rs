@@ -22,15 +22,19 @@ fn sends(word: &str) -> String {
     format!("def test_{word}(api): api('{word}')\n")
 }
 
-/// Runs the files on several numbers of slots, and compares what the server gets.
 fn assert_order(files: &[(&str, &str)], expected: &str) {
+    assert_run(files, 0, expected);
+}
+
+/// Runs the files on several numbers of slots, and compares the exit code and what the server gets.
+fn assert_run(files: &[(&str, &str)], code: i32, expected: &str) {
     // Ports that the system gives away do not count.
     let mut ports = (20_000 + std::process::id() % 10_000..32_768).filter_map(|port| u16::try_from(port).ok());
     let server = ports.find_map(|port| TcpListener::bind(("127.0.0.1", port)).ok()).expect("a free port");
     let conftest = CONFTEST.replace("PORT", &server.local_addr().expect("its address").port().to_string());
     for slots in ["2", "5"] {
         let Some(suite) = Suite::new(&[files, &[("conftest.py", &conftest)]].concat()) else { return };
-        suite.muster(&["--slots", slots]).exits(0);
+        suite.muster(&["--slots", slots]).exits(code);
         let requests = suite.sandbox.read("requests").replace('\n', " ");
         assert_eq!(requests, format!("login {expected} logout "), "on {slots} slots");
     }
@@ -47,8 +51,7 @@ fn slot_with_the_server_passes_no_test() {
 
 #[test]
 fn later_test_does_not_take_the_server_first() {
-    let first = format!("import time\ndef test_slow(): time.sleep(4)\n{}", sends("a"));
-    let first = first.replace("def test_a(api)", "def test_more(): time.sleep(0.1)\ndef test_a(api)");
+    let first = format!("import time\ndef test_slow(): time.sleep(3.5)\n{}", sends("a"));
     assert_order(&[("test_a.py", &first), ("test_b.py", &(sends("b") + SLOW)), ("test_c.py", &sends("c"))], "a b c");
 }
 
@@ -66,4 +69,15 @@ fn class_keeps_its_state_when_it_moves() {
     let class =
         "class TestShop:\n    def test_plan(self): type(self).word = 'b'\n    def test_b(self, api): api(self.word)\n";
     assert_order(&[("test_a.py", &(sends("a") + SLOW)), ("test_b.py", class)], "a b");
+}
+
+#[test]
+fn failure_does_not_pass_with_the_data_of_a_later_test() {
+    let units =
+        "import pytest, time\n@pytest.mark.parametrize('number', range(8))\ndef test_unit(number): time.sleep(0.05)\n";
+    let looks = "import subprocess, time\ndef test_looks(api):
+    subprocess.run('true'), time.sleep(0)
+    assert 'c' in open(b'requests').read()\n";
+    let (first, last) = (sends("a"), format!("{looks}{}", sends("c")));
+    assert_run(&[("test_a.py", &first), ("test_b.py", units), ("test_c.py", &last)], 1, "a c");
 }

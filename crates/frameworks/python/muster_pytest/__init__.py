@@ -98,6 +98,7 @@ run: tests may have changed either.
     ports.py        tests that take turns with a port
     peers.py        ... and servers that several runners use
     databases.py    databases that only one runner may use
+    data_order.py   ... and whether their data is as in pytest
     drivers.py      ... and the drivers that connect to them
     sqlite_files.py ... and which files of SQLite count
     servers.py      ... and which other servers

@@ -49,6 +49,8 @@ class Checks:
         self.is_timed = self.is_only_timed = False
         # The last test has skipped itself for lack of data; it did so before, and this is its check.
         self.lacks_data = self.was_skipped = False
+        # The last test had data that a check cannot restore. Only a sign of a collision is worth that risk.
+        self.had_data = False
         self.alone = Alone(self.sequence)
         self.gaps = Gaps(self.sequence, tests)
         # The last test has failed before, and this is its check.
@@ -182,7 +184,7 @@ class Checks:
             is_at_risk = self.repairs.inputs.at_risk(self.sequence.last)
             self.was_in_order = not (is_known or is_at_risk) and self.sequence.had_right_tests(name, self.start_s)
             # A new process would repeat less than this one has run.
-            if collided or not (entry.get("catches_up") and self.sequence.is_sampled(name)):
+            if collided or not (self.had_data or (entry.get("catches_up") and self.sequence.is_sampled(name))):
                 result.update(self.sequence.doubt(name, is_known, collided, self.start_s))
             # This comes last: two runners that watch each other see nothing.
             may_watch = "doubtful" not in result and not is_known and entry.get("others") and self.context.directory
@@ -225,7 +227,7 @@ class Checks:
 
     def lacks_other_files(self, name: str) -> bool:
         sequence = self.sequence
-        return sequence.only_worker and not (sequence.is_in_order() or sequence.can_repeat_all(name, estimate=True))
+        return sequence.only_worker and not sequence.is_in_order() and (self.had_data or not sequence.can_repeat_all(name, estimate=True))
 
     def seconds_before(self, entry: Entry) -> float:
         """Time limit for the tests that are repeated before this one."""

@@ -18,9 +18,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from muster_pytest import gathering, limits, servers, sqlite_files
+from muster_pytest.data_order import DataOrder
 from muster_pytest.drivers import SQLITE
 from muster_pytest.outcome import first_line
-from muster_pytest.peers import ANY_DATABASE, DATABASES, LASTING_DATA
+from muster_pytest.peers import ANY_DATABASE, DATABASES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -48,14 +49,8 @@ class Databases:
         # False if the user says that tests can run side by side.
         self.is_exclusive = not (self.plugin.wishes.processes or runner.context.independent)
         self.may_give_way = self.is_in_test = False
-        # The keeper knows that all tests before this one have ended.
-        self.leads = False
         self.allowed: set[Database] = set()
-        # Those that it has taken after all earlier tests, and whether other runners would surely get the same.
-        self.taken_in_order: dict[Database, bool] = {}
-        # What the keeper and the other runners were last told.
-        self.is_shared = self.is_lasting = False
-        self.is_noted = True
+        self.order = DataOrder(runner)
         self.refused: Database | None = None
         self.refusals = 0
         self.in_aware_setup = False
@@ -67,7 +62,7 @@ class Databases:
             return
         self.plugin.drivers.listener = self.ports.listener = self.connected
         self.may_give_way = self.is_exclusive and self.runner.has_others
-        self.is_in_test = True
+        self.is_in_test, self.order.of_test = True, set()
 
     def before_teardown(self) -> None:
         """A teardown is never interrupted."""
@@ -79,25 +74,10 @@ class Databases:
         self.before_teardown()
         for database in [each for each in list(self.allowed) if each.kind == SQLITE and not sqlite_files.exists(each.host)]:
             self.allowed.remove(database)
-            self.taken_in_order.pop(database, None)
+            self.order.remove(database)
             with contextlib.suppress(OSError):
                 _lock(self.ports.descriptor, fcntl.LOCK_UN, 1, FIRST_LOCK + number_of(database))
         self.runner.gave_way |= self.refused is not None and self.may_give_way
-
-    def tell_keeper(self) -> None:
-        """Call before it may ask for more tests. If other runners have databases too, each probably has its own."""
-        if not (self.allowed or self.is_lasting):
-            return
-        peers, descriptor = self.ports.peers, self.ports.descriptor
-        if self.is_lasting != self.has_lasting_data():
-            self.is_lasting = not self.is_lasting
-            peers.write(descriptor, LASTING_DATA, b"+" if self.is_lasting else b"-")
-        taken = [*self.taken_in_order.values()]
-        if self.is_shared != (any(taken) or (bool(taken) and peers.count(descriptor, LASTING_DATA) <= 1)):
-            self.is_shared, self.is_noted = not self.is_shared, False
-            self.runner.connection.send({"type": "database", "shared": self.is_shared})
-            while not self.is_noted:
-                self.runner.hear()
 
     def stop(self) -> None:
         """Call after the last teardown. The hooks at the end of pytest must not fail."""
@@ -117,6 +97,7 @@ class Databases:
 
     def connected(self, made: Connection) -> None:
         database = made.database
+        self.order.of_test.add(database)
         if database in self.allowed or (database.kind == servers.OTHER and database.port in self.ports.outside.own_ports):
             return
         if self.in_aware_setup and (database.kind, database.name) in FOR_MAINTENANCE:
@@ -143,10 +124,10 @@ class Databases:
             return self.refused is None
         is_watched = self.runner.checks.sequence.only_worker and self.is_lasting_one(database)
         self.wait_for_first(database)
-        is_first = is_watched and self.is_first()
+        is_first = is_watched and self.order.is_first()
         # Tests that start one server after another must not search for each.
-        is_for_all = is_watched and all(each.kind != servers.OTHER for each in list(self.allowed)) and servers.is_for_all(database)
-        if is_for_all and self.may_give_way and not is_first:
+        is_common = is_watched and all(each.kind != servers.OTHER for each in list(self.allowed)) and servers.is_common(database)
+        if is_common and self.may_give_way and not is_first:
             return False
         try:
             _lock(self.ports.descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, FIRST_LOCK + number_of(database))
@@ -155,12 +136,8 @@ class Databases:
             return not isinstance(error, (BlockingIOError, PermissionError))
         self.ports.peers.mark(self.ports.descriptor, ANY_DATABASE)
         if is_first:
-            self.taken_in_order[database] = is_for_all
+            self.order.add(database, is_common, by_fixture=not (self.is_in_test and self.runner.reports))
         return True
-
-    def is_first(self) -> bool:
-        sequence = self.runner.checks.sequence
-        return self.leads or bool(sequence.board.have_ended_before(sequence.last))
 
     def wait_for_first(self, database: Database) -> None:
         """Lets runners with earlier tests connect first, so that the tests of a database run in pytest's order."""
@@ -170,7 +147,7 @@ class Databases:
         board, peers, last = sequence.board, self.ports.peers, sequence.last
 
         def is_decided() -> bool:
-            return self.is_first() or peers.count(self.ports.descriptor, ANY_DATABASE) > 0
+            return self.order.is_first() or peers.count(self.ports.descriptor, ANY_DATABASE) > 0
 
         server_ms = int(min(limits.SERVER_WAIT_S, self.ports.wait_s) * 1000)
         if not wait_until(is_decided, server_ms if database.kind == servers.OTHER else limits.DATABASE_WAIT_MS):
@@ -178,7 +155,7 @@ class Databases:
             wait_until(is_decided, limits.DATABASE_TURN_MS * board.running_before(last))
 
     def is_of_slot(self, database: Database) -> bool:
-        return f"gw{self.runner.context.slot}" in str(database)
+        return f"gw{self.runner.context.slot}" in str(database).replace(self.plugin.drivers.project, "")
 
     def has_lasting_data(self) -> bool:
         """Whether this runner has used a database that a new process would not make again."""

@@ -154,7 +154,7 @@ class Runner:
         elif kind == "recall":
             self.drop_given()
         elif kind == "noted":
-            self.databases.is_noted = True
+            self.databases.order.is_noted = True
         elif kind == "stop":
             self.stopping = True
         else:
@@ -217,7 +217,7 @@ class Runner:
         if self.has_siblings and self.context.directory:
             self.ports.start(self.config, self.context.directory, entry.get("timeout_ms", 0))
             self.pools.before_test(entry)
-        self.has_others, self.gave_way, self.databases.leads = bool(entry.get("others")), False, bool(entry.get("leads"))
+        self.has_others, self.gave_way, self.databases.order.leads = bool(entry.get("others")), False, bool(entry.get("leads"))
         is_check = entry.get("in_order") and test is not None
         spared = is_check and (self.teardowns.check(entry) or self.checks.spared(entry))
         if is_check and not spared:
@@ -320,9 +320,11 @@ class Runner:
             self.tear_down_late(item)
         self.reports = self.checks.reports_that_count(item, self.reports)
         result = outcome.result_of(item, self.reports, self.places)
-        collided = elsewhere.may_have_collided(self.reports) and self.context.slots > 1
-        self.checks.is_timed = timing.is_noted(self.reports) and self.context.slots > 1
-        has_contact = contacts.is_noted(self.reports) and self.context.slots > 1
+        self.checks.had_data = self.databases.order.would_spoil_check()
+        has_company = self.context.slots > 1 and not self.databases.order.is_alone()
+        collided = elsewhere.may_have_collided(self.reports) and has_company
+        self.checks.is_timed = timing.is_noted(self.reports) and has_company and not self.checks.had_data
+        has_contact = contacts.is_noted(self.reports) and has_company and not self.checks.had_data
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
             self.checks.sequence.board.refused[self.checks.sequence.last] = 1
             self.screenshots.discard()
@@ -482,7 +484,7 @@ class Runner:
         if self.token is None or self.connection.is_foreign():
             # One of those that run before the test that was asked for, or one in a child, as with pytest-forked.
             return
-        self.databases.tell_keeper()
+        self.databases.order.tell_keeper(self.databases.has_lasting_data())
         self.screenshots.before_teardown(self.item)
         if self.attempt_failed and not self.given:
             # A plugin may run it again, so it is too early to ask for the next test.

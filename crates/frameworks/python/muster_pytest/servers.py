@@ -79,7 +79,7 @@ def server(address: str, port: int, name: str, writes: bool, close: Callable[[],
     return drivers.connection(OTHER, name, port, "", close)._replace(only_reads=not writes)
 
 
-def is_for_all(database: drivers.Database) -> bool:
+def is_common(database: drivers.Database) -> bool:
     """Whether it is certain that other runners would get the same server."""
     return database.kind == OTHER and not (database.host == "localhost" and listeners.is_new(database.port))
 

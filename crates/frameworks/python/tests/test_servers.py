@@ -185,3 +185,19 @@ def test_order_no_longer_counts_if_each_runner_has_a_database(suite, keeper):
     second.run(other, others=True)
     first.run(again, others=True)
     assert (told(first), told(second)) == ([True, False], [])
+
+
+FAILING = """
+import test_a
+def test_connects(): test_a.connect()
+def test_passed_over(): pass
+def test_fails_with_data(): test_a.connect(), 1 / 0
+def test_fails_without(): 1 / 0
+"""
+
+
+def test_only_a_failure_without_the_server_is_checked(suite, keeper, server):
+    suite(test_0=FAILING)
+    connects, _, *failing = keeper.load("test_0.py", env={"MUSTER_ONLY_WORKER": "1"})
+    results = keeper.fork(0, 2).run(connects, *failing, others=True)
+    assert [result.get("doubtful", False) for result in results] == [False, False, True]
