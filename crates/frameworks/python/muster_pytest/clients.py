@@ -19,8 +19,6 @@ _resolve, _decode = _socket.getaddrinfo, os.fsdecode
 DEFAULT_PORTS = {"http": 80, "https": servers.HTTPS}
 # Commands of Playwright and of WebDriver that enter something into a page.
 TYPING = frozenset(("fill", "type", "keyboardType", "setInputFiles", "sendKeysToElement"))
-# The usual ports of gRPC lie among the free ones.
-GRPC_PORTS = range(50051, 50060)
 OPENTELEMETRY_PORT = 4317
 LOCAL_NAME = re.compile(r"(.+\.)?localhost|0\.0\.0\.0")
 LOCAL_ADDRESS = re.compile(r"(?:\blocalhost|\b127\.0\.0\.1|\[::1\]):(\d{1,5})\b")
@@ -40,7 +38,7 @@ def address_of(host: str, port: int) -> str:
 def server_at(url: str, writes: bool) -> Connection | None:
     parts = urlsplit(url)
     port = parts.port or DEFAULT_PORTS.get(parts.scheme)
-    if not (parts.hostname and port) or (port >= servers.FREE_PORTS_FROM and port not in GRPC_PORTS):
+    if not (parts.hostname and port) or not servers.is_fixed(port):
         return None
     return servers.server(address_of(parts.hostname, port), port, parts.hostname, writes, close=bool)
 

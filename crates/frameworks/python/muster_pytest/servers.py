@@ -28,6 +28,8 @@ NAMED = {4566: "LocalStack", 5672: "RabbitMQ", 7687: "Neo4j", 9042: "Cassandra",
 OTHER = "the server"
 # Linux chooses free ports from here on, so one number may stand for different servers in turn.
 FREE_PORTS_FROM = 32768
+# The usual ports of gRPC and of Supabase lie among those.
+HIGH_PORTS = frozenset((*range(50051, 50060), 54321))
 # The port of mirrors and internal sites, which count as far away.
 HTTPS = 443
 WRITING = frozenset(("POST", "PUT", "PATCH", "DELETE"))
@@ -55,7 +57,7 @@ class Servers:
 
     def reached_by(self, client: socket.socket, port: int) -> drivers.Connection | None:
         """None unless the client is connected to such a server."""
-        if port >= FREE_PORTS_FROM or port in self.own_ports:
+        if not is_fixed(port) or port in self.own_ports:
             return None
         try:
             host = _peer_address(client)[0]
@@ -82,6 +84,10 @@ def server(address: str, port: int, name: str, writes: bool, close: Callable[[],
 def is_common(database: drivers.Database) -> bool:
     """Whether it is certain that other runners would get the same server."""
     return database.kind == OTHER and not (database.host == "localhost" and listeners.is_new(database.port))
+
+
+def is_fixed(port: int) -> bool:
+    return port < FREE_PORTS_FROM or port in HIGH_PORTS
 
 
 def is_proxy(port: int) -> bool:

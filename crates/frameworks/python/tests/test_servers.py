@@ -201,3 +201,10 @@ def test_only_a_failure_without_the_server_is_checked(suite, keeper, server):
     connects, _, *failing = keeper.load("test_0.py", env={"MUSTER_ONLY_WORKER": "1"})
     results = keeper.fork(0, 2).run(connects, *failing, others=True)
     assert [result.get("doubtful", False) for result in results] == [False, False, True]
+
+
+def test_usual_port_of_supabase_counts(suite, keeper):
+    # The system may have given this port to a client on 127.0.0.1.
+    with socket.create_server(("127.0.0.2", 54321)):
+        suite(test_a=TESTS.format(port=54321).replace("127.0.0.1", "127.0.0.2"))
+        assert outcomes(keeper, "connects") == ["passed", "elsewhere"]
