@@ -72,7 +72,7 @@ fn class_keeps_its_state_when_it_moves() {
 }
 
 #[test]
-fn failure_does_not_pass_with_the_data_of_a_later_test() {
+fn later_data_hides_no_failure() {
     let units =
         "import pytest, time\n@pytest.mark.parametrize('number', range(8))\ndef test_unit(number): time.sleep(0.05)\n";
     let looks = "import subprocess, time\ndef test_looks(api):
