@@ -120,7 +120,7 @@ impl Confirming {
     }
 
     async fn ask_leader(&mut self, id: u64, node: RaftNode) -> Result<u64, ReadError> {
-        if id == self.me.identity().incarnation {
+        if id == self.me.incarnation {
             // This node was elected or deposed a moment ago. The core will know the leader soon.
             return Err(ReadError::NoLeader);
         }

@@ -56,13 +56,13 @@ fn check_name(known_as: Option<&str>, says: &str) -> Result<(), String> {
 
 impl LocalNode {
     pub(crate) fn hello(&self, purpose: Purpose, to: u64) -> Hello {
-        let identity = self.identity.lock();
+        let identity = self.identity();
         Hello {
             protocol: PROTOCOL,
             purpose: purpose.into(),
             cluster: cluster_bytes(identity.cluster),
             from: identity.incarnation,
-            from_name: identity.node.clone(),
+            from_name: identity.node,
             to,
             reads: LOG_ENTRY_FORMAT,
         }
@@ -76,17 +76,18 @@ impl LocalNode {
         if refused.is_empty() {
             self.note_format(hello.from, hello.reads);
         }
-        let identity = self.identity.lock();
         let (begun, membership) = self.raft().map_or((false, None), |raft| {
             let metrics = raft.metrics();
             let now = metrics.borrow_watched();
             let membership = MembershipRecord::from(now.membership_config.as_ref());
             (now.last_log_index.is_some(), Some(membership))
         });
+        // Read after the log, so that a node that has begun always names its cluster.
+        let identity = self.identity();
         Welcome {
             protocol: PROTOCOL,
             incarnation: identity.incarnation,
-            name: identity.node.clone(),
+            name: identity.node,
             cluster: cluster_bytes(identity.cluster),
             begun,
             nodes_expected: self.nodes_expected,

@@ -25,7 +25,10 @@ use crate::state_machine::Raft;
 /// This node, with everything that its connections need.
 #[derive(Debug)]
 pub(crate) struct LocalNode {
+    /// Held during a write to the disk. Never take it while the metrics of the core are borrowed, or the reverse.
     pub(super) identity: Mutex<Identity>,
+    /// This node's Raft id. It never changes, so it needs no lock.
+    pub(crate) incarnation: u64,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) path: PathBuf,
     /// Number of nodes in the cluster that this node was started to form, including itself.
@@ -70,6 +73,7 @@ impl LocalNode {
         heartbeat: Duration,
     ) -> Self {
         Self {
+            incarnation: identity.incarnation,
             identity: Mutex::new(identity),
             disk,
             path,
@@ -139,7 +143,7 @@ impl LocalNode {
     /// Returns true if this node also stands for election now and `other` should give way. Otherwise each node could
     /// get only its own vote, again and again. This happens where answers take as long as the timeouts differ.
     pub(crate) fn goes_first(&self, other: u64) -> bool {
-        self.identity().incarnation < other && self.stood_lately(*self.stood.lock()) == Some(true)
+        self.incarnation < other && self.stood_lately(*self.stood.lock()) == Some(true)
     }
 
     /// Returns true if this node has voted within the longest election timeout. That election may still succeed: it
@@ -186,8 +190,8 @@ impl LocalNode {
 
     /// Returns the newest format that all these nodes read, as far as they have reported it.
     pub(crate) fn read_by_all(&self, ids: impl Iterator<Item = u64>) -> u32 {
-        let (own, formats) = (self.identity().incarnation, self.formats.lock());
-        let of = |id| if id == own { LOG_ENTRY_FORMAT } else { formats.get(&id).copied().unwrap_or(1) };
+        let formats = self.formats.lock();
+        let of = |id| if id == self.incarnation { LOG_ENTRY_FORMAT } else { formats.get(&id).copied().unwrap_or(1) };
         ids.map(of).min().unwrap_or(1).min(LOG_ENTRY_FORMAT)
     }
 
@@ -198,7 +202,7 @@ impl LocalNode {
 
     /// Returns the time for which a voter refuses to vote for another node after it heard from this one.
     pub(crate) fn lease_of(&self, id: u64) -> Duration {
-        let (own, now) = (self.identity().incarnation, pace::pace());
+        let (own, now) = (self.incarnation, pace::pace());
         let theirs = if id == own { now } else { self.paces.lock().get(&id).copied().unwrap_or(Pace::USUAL) };
         theirs.min(now).stretch(self.election)
     }

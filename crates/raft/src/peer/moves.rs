@@ -23,7 +23,7 @@ fn nodes_of(raft: &Raft) -> BTreeMap<u64, RaftNode> {
 
 /// Prepares connections to all members, so that a candidate in an election need not dial first.
 pub(super) fn warm(me: &Arc<LocalNode>, raft: &Raft) {
-    let own = me.identity().incarnation;
+    let own = me.incarnation;
     for (id, node) in nodes_of(raft).into_iter().filter(|(id, _)| *id != own) {
         let address = me.address_of(id, &node.address);
         me.warm(id, &address);
@@ -44,7 +44,7 @@ pub(super) fn note(me: &LocalNode, raft: &Raft, welcome: &Welcome, at: &str) {
 pub(super) fn are_due(me: &LocalNode, raft: &Raft, address: &str) -> bool {
     let metrics = raft.metrics();
     let now = metrics.borrow_watched();
-    let own = me.identity().incarnation;
+    let own = me.incarnation;
     let recent = |id: &u64| {
         let heard = now.heartbeat.as_ref().and_then(|all| all.get(id)).and_then(|at| at.as_ref());
         heard.is_some_and(|at| at.ago() < Duration::from_millis(LEADERLESS_MS))
@@ -55,7 +55,7 @@ pub(super) fn are_due(me: &LocalNode, raft: &Raft, address: &str) -> bool {
 
 /// Makes the leader record the current addresses of the members.
 pub(super) async fn write(me: &Arc<LocalNode>, raft: &Raft, address: &str) {
-    let own = me.identity().incarnation;
+    let own = me.incarnation;
     let moved = nodes_of(raft).into_iter().filter_map(|(id, node)| {
         let now = if id == own { address.to_owned() } else { me.address_of(id, &node.address) };
         (now != node.address).then_some((id, RaftNode { address: now, ..node }))

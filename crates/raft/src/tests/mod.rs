@@ -5,6 +5,7 @@ mod durability;
 mod elections;
 mod failing;
 mod formats;
+mod locks;
 mod offline;
 mod snapshots;
 mod suite;
