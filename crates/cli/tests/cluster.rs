@@ -95,6 +95,21 @@ fn killed_follower_catches_up() {
 }
 
 #[test]
+fn worker_leaves_past_a_coordinator_that_hangs() {
+    let cluster = Cluster::up("--workers 1");
+    cluster.signal("node-1", Signal::STOP);
+    // A finished run shows that the worker uses another coordinator.
+    let others = cluster.addresses.split_once(',').expect("there are three").1;
+    cluster.jobs(1, 1);
+    cluster.sandbox.run(&format!("run --cluster {others} --cmds jobs.txt")).exits(0);
+    cluster.signal("w1", Signal::TERM);
+    until(|| cluster.status()["workers"][0]["pid"].is_null(), || cluster.status().to_string());
+    cluster.signal("node-1", Signal::CONT);
+    let log = cluster.sandbox.read("cluster/logs/w1.log");
+    assert!(!log.contains("cannot report that this worker has left"), "{log}");
+}
+
+#[test]
 fn resumed_leader_expires_no_session() {
     let (cluster, run) = in_mid_run();
     let sessions = cluster.sessions();

@@ -90,7 +90,7 @@ pub async fn run(
     }
     let mut left = settle(&config).await?;
     let workspaces = workspaces(&config, channels.clone()).await?;
-    let mut uplink = Uplink::new(channels.clone(), config.bearer.clone());
+    let mut uplink = Uplink::new(channels, config.bearer.clone());
     let stopping = Stopping { shutdown: Box::pin(shutdown), retiring: false, overdue_at: None };
     let looks = tokio::time::interval(Duration::from_millis(KEPT_LOOK_MS));
     let mut outside = Outside {
@@ -113,14 +113,14 @@ pub async fn run(
             Ok(End::Finished) => {
                 let farewell = session.farewell();
                 if session.close(false).await {
-                    leave(&config, &channels, farewell).await;
+                    leave(&config, &uplink.channels_from_current(), farewell).await;
                 }
                 return Ok(());
             }
             Err(error) => {
                 let farewell = session.farewell().map(|farewell| Farewell { in_order: false, ..farewell });
                 if session.close(true).await {
-                    leave_behind(&config, &channels, farewell).await;
+                    leave_behind(&config, &uplink.channels_from_current(), farewell).await;
                 }
                 return Err(error);
             }

@@ -71,7 +71,10 @@ impl Cluster {
     }
 
     pub(crate) fn signal(&self, name: &str, signal: Signal) {
-        let pid = self.node(name)["pid"].as_i64().expect("it lives");
+        let status = self.status();
+        let mut members = ["nodes", "workers"].into_iter().flat_map(|kind| status[kind].as_array().expect("a list"));
+        let member = members.find(|one| one["id"] == name || one["name"] == name);
+        let pid = member.and_then(|one| one["pid"].as_i64()).expect("it lives");
         let pid = Pid::from_raw(i32::try_from(pid).expect("a number of a process")).expect("not 0");
         kill_process(pid, signal).expect("it lives");
     }

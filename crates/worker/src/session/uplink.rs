@@ -166,6 +166,13 @@ impl Uplink {
         self.state = State::Waiting(Instant::now() + pause(self.down_ms()));
     }
 
+    /// Returns all channels, beginning with the one in use. The ones before it may lead to coordinators that hang.
+    pub(crate) fn channels_from_current(&self) -> Vec<Channel> {
+        let mut channels = self.channels.clone();
+        channels.rotate_left(self.at % self.channels.len());
+        channels
+    }
+
     fn down_ms(&self) -> u64 {
         self.down_since.map_or(0, |since| u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
