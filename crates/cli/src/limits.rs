@@ -129,6 +129,8 @@ pub(crate) const SILENT_WORKER_PAUSE_FACTOR: u32 = 10;
 /// Total size of the complete outputs in a JUnit file. Of further outputs, the file holds only the beginning and the
 /// end.
 pub(crate) const JUNIT_OUTPUT_BYTES_MAX: u64 = 64 << 20;
+/// Largest part of pytest's final output that a JUnit file quotes for an error without a test.
+pub(crate) const JUNIT_PRINTED_BYTES_MAX: usize = 256 << 10;
 /// Number of different skip reasons that are counted separately.
 pub(crate) const SKIP_REASONS_MAX: usize = 1_000;
 /// Maximum number of skip reasons that are shown.

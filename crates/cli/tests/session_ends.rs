@@ -2,7 +2,7 @@
 
 use crate::support::nodes::Nodes;
 use crate::support::suite::Suite;
-use crate::support::{Done, Sandbox};
+use crate::support::{Done, Sandbox, until};
 
 /// Makes the session fail at its end if the option `limit` is `high`.
 const CONFTEST: &str = "\
@@ -231,5 +231,41 @@ fn session_without_tests_has_its_end() {
         let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
         suite.muster(&["--slots", "2"]).exits(code);
         assert_eq!(suite.sandbox.read("ended"), "yes");
+    }
+}
+
+/// The slot with the database keeps its fixture until the other test has ended, and that one waits for its result.
+const LATE_TEARDOWN: &str = "\
+import os, sqlite3, time, pytest
+
+@pytest.fixture(scope='session')
+def database():
+    sqlite3.connect('shop.db').execute('create table orders (id)')
+    yield
+    raise RuntimeError('cannot drop')
+
+def test_orders(database):
+    while not os.path.exists(b'begun'): time.sleep(0.01)
+";
+
+#[test]
+fn teardown_without_a_test_is_an_error_in_junit() {
+    let waits = "import os, time\ndef test_waits():\n    open(b'begun', 'w').close()\n    \
+                 while not os.path.exists(b'open'): time.sleep(0.01)\n";
+    let Some(suite) = Suite::new(&[("test_a.py", LATE_TEARDOWN), ("test_b.py", waits)]) else { return };
+    let run = suite.start("run", &["--slots", "2", "--junit", "run.xml", "--events", "events"]);
+    let has_result =
+        || std::fs::read_to_string(suite.sandbox.path("events")).is_ok_and(|text| text.contains("test_orders"));
+    until(has_result, || run.stdout());
+    suite.sandbox.write("open", "");
+    let done = run.wait().exits(1);
+    done.says("2 selected = 2 passed").says("cannot drop").does_not_say("teardown_exact").does_not_say("exit code");
+    suite.sandbox.run("report last --junit later.xml").exits(0);
+    for file in ["run.xml", "later.xml"] {
+        assert_eq!(
+            suite.junit(file)["pytest::teardown"],
+            "error  the teardown of a fixture failed after its last test"
+        );
+        assert!(suite.sandbox.read(file).contains("RuntimeError: cannot drop"), "{file}");
     }
 }

@@ -10,6 +10,9 @@ const MARK: &str = "muster-end";
 /// Exit code of a session with failed tests, whose exit status a plugin has set to 0. Only without a cluster.
 pub const FORGIVEN: i32 = 86;
 
+/// Exit code of a runner in which a teardown has failed after the result of its last test.
+pub const TEARDOWN_FAILED: i32 = 87;
+
 /// Exit code of a session that ran its tests itself and died during one of them.
 pub const DIED_IN_TEST: i32 = -2;
 

@@ -2,7 +2,9 @@
 //! run there whose tests all passed.
 
 use muster_proto::layout::SESSION_END_INDEX;
-use muster_proto::session_end::{BUNDLE_VARIABLE, CAN_FAIL_VARIABLE, FORGIVEN, REWRITES_VARIABLE, SessionEnd};
+use muster_proto::session_end::{
+    BUNDLE_VARIABLE, CAN_FAIL_VARIABLE, FORGIVEN, REWRITES_VARIABLE, SessionEnd, TEARDOWN_FAILED,
+};
 use muster_proto::v1::{CancelReason, JoinedEnd, OutputRequest, RunSummary, Verdict};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -11,6 +13,9 @@ use crate::sanitise::{self, Colours};
 
 /// Maximum size of the output that is shown, from its end.
 const PRINTED_BYTES_MAX: usize = 16 << 10;
+
+/// Reason for a failed end, for people. pytest would have put this error down to its last test.
+pub const LATE_TEARDOWN: &str = "the teardown of a fixture failed after its last test";
 
 /// An end of pytest that is not known to be good.
 #[derive(Serialize, ToSchema)]
@@ -69,11 +74,19 @@ pub fn request(run_id: &str, worker: &str) -> OutputRequest {
 }
 
 impl BadEnd {
+    /// Returns true if the reason is [`LATE_TEARDOWN`].
+    pub fn is_late_teardown(&self) -> bool {
+        self.text.contains(LATE_TEARDOWN)
+    }
+
     /// Judges the end with the reports of all workers. Returns `None` for a good end.
     pub fn of_joined(end: &JoinedEnd) -> Option<Self> {
         (!end.failure.is_empty()).then(|| Self {
             failed: true,
-            text: "pytest failed after its last test, with the reports of all workers.".to_owned(),
+            text: match end.failure.ends_with(LATE_TEARDOWN) {
+                true => format!("In pytest, {LATE_TEARDOWN}."),
+                false => "pytest failed after its last test, with the reports of all workers.".to_owned(),
+            },
             printed: plain(&end.printed),
         })
     }
@@ -89,7 +102,10 @@ impl BadEnd {
         let last = &end.printed[end.printed.len().saturating_sub(PRINTED_BYTES_MAX)..];
         (![0, FORGIVEN].contains(&end.exit_code)).then(|| Self {
             failed: true,
-            text: format!("pytest failed on {worker} after its last test, with exit code {}.", end.exit_code),
+            text: match end.exit_code {
+                TEARDOWN_FAILED => format!("On {worker}, {LATE_TEARDOWN}."),
+                code => format!("pytest failed on {worker} after its last test, with exit code {code}."),
+            },
             printed: plain(last),
         })
     }

@@ -83,7 +83,11 @@ pub(crate) async fn report(context: &Context, args: &WriteReportArgs) -> Command
         file.write_all(page::with_data(&data)?.as_bytes())
     })?;
     if let Some(path) = &args.junit {
-        let written = reporting::write_junit(context, reporting::junit(path, &run_id)?.0, &run).await;
+        let mut junit = reporting::junit(path, &run_id)?.0;
+        if let Some(end) = ends.iter().find(|end| end.is_late_teardown()) {
+            junit.add_late_teardown(end.printed.as_bytes());
+        }
+        let written = reporting::write_junit(context, junit, &run).await;
         written.map_err(|why| Failure::incomplete(format!("cannot write --junit {}: {why}", path.display())))?;
     }
     Ok(OK)

@@ -8,6 +8,7 @@ use std::path::Path;
 use muster_frameworks::Framework;
 use muster_frameworks::pytest::listing::Listing;
 use muster_proto::v1::{ListTasksRequest, Outcome, OutputRequest, RunOptions, RunSummary, TaskRow, Verdict};
+use muster_report::ends::LATE_TEARDOWN;
 
 use super::output_batches::OutputBatches;
 use super::outputs::{self, is_framework};
@@ -156,6 +157,11 @@ impl Reporting {
         let (forgiven, mut spoiled): (Vec<_>, Vec<_>) = self.spoiled.drain(..).partition(|(code, _)| *code == OK);
         spoiled.extend(self.reports.broken().iter().map(|line| (INCOMPLETE, line.clone())));
         self.fill_junit_during(context, run, async |_| ()).await;
+        // On a cluster, the line begins with the name of a worker.
+        let has_late_teardown = spoiled.iter().any(|(_, line)| line.ends_with(LATE_TEARDOWN));
+        if let Some((junit, _)) = self.junit.as_mut().filter(|_| has_late_teardown) {
+            junit.add_late_teardown(self.reports.printed());
+        }
         if let Some(((junit, path), filled)) = self.junit.take().zip(self.junit_filled.take())
             && let Err(failure) = filled.and_then(|()| finish_junit(junit, run))
         {

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use muster_proto::v1::{Note, Progress, RunSummary, TaskRow};
 
+use crate::limits::JUNIT_PRINTED_BYTES_MAX;
+
 /// Event that a report receives.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Event<'a> {
@@ -61,6 +63,7 @@ struct Sink {
 pub(crate) struct Reports {
     sinks: Vec<Sink>,
     broken: Vec<String>,
+    printed: Vec<u8>,
 }
 
 impl Reports {
@@ -72,6 +75,9 @@ impl Reports {
     /// Sends an event to every report. A report that fails is dropped. If its reader has exited, this happens silently.
     /// Otherwise the error is kept for [`Reports::broken`] and sent to the other reports.
     pub(crate) fn tell(&mut self, event: Event<'_>) {
+        if let Event::Printed(bytes) = event {
+            self.printed.extend(bytes.iter().take(JUNIT_PRINTED_BYTES_MAX - self.printed.len()));
+        }
         let mut broken = Vec::new();
         self.sinks.retain_mut(|sink| match sink.report.event(event) {
             Ok(()) => true,
@@ -85,6 +91,11 @@ impl Reports {
             self.tell(Event::Say(&line));
             self.broken.push(line);
         }
+    }
+
+    /// Returns the beginning of what pytest has printed at its end.
+    pub(crate) fn printed(&self) -> &[u8] {
+        &self.printed
     }
 
     /// Returns messages about the reports that could not be written; empty if there are none.

@@ -13,6 +13,8 @@ from muster_pytest.twins import Twins
 _exit = os._exit
 # Of pytest: an error inside it.
 INTERNAL_ERROR = 3
+# Of a runner: a teardown has failed that belongs to no test.
+TEARDOWN_FAILED = 87
 
 
 def run(arguments):
@@ -50,6 +52,8 @@ def run(arguments):
         plugin.watch.opened.note_own(plugin.runner.words.descriptor)
     if plugin.template is not None:
         code = 0 if getattr(plugin.runner, "is_replaced", False) else plugin.template.exit_code(code)
+        if code == 0 and plugin.whole and plugin.runner is not None and plugin.runner.teardowns.has_failed_without_test:
+            code = TEARDOWN_FAILED
         if context.bundles and plugin.template.found is not None:
             bundle.write(plugin.template.session.config, context.directory, plugin.template.found)
     elif not plugin.listener.done:
@@ -87,7 +91,9 @@ def why(plugin, code, arguments):
 def exit_code_of_runner(plugin, code):
     if not plugin.finished or code == INTERNAL_ERROR:
         return wire.BROKEN
-    return int(plugin.runner.leftover_failed or plugin.runner.added.has_failed)
+    if plugin.runner.teardowns.has_failed_without_test:
+        return TEARDOWN_FAILED
+    return int(plugin.runner.has_added_failure or plugin.runner.added.has_failed)
 
 
 def leave(code, plugin, own):

@@ -300,7 +300,7 @@ class Plugin:
             failures = min(session.testsfailed, self.runner.failed_reports)
             if session.testsfailed > failures:
                 os.write(2, b"muster: the suite or a plugin has added a failure to session.testsfailed\n")
-                self.runner.leftover_failed = True
+                self.runner.has_added_failure = True
             self.runner.added.run(self.runner)
             self.finished = True
             if self.whole:

@@ -1,7 +1,6 @@
 """Executes tests, one after another, as the keeper says."""
 
 import os
-import sys
 import threading
 import time
 from collections import deque
@@ -78,7 +77,7 @@ class Runner:
         self.attempt_failed = False
         # A teardown between two tests failed: the next one says so.
         self.owed = None
-        self.leftover_failed = False
+        self.has_added_failure = False
         self.checks = self.new_checks()
         self.idle = Idle(session.config)
         self.setups = Setups(self.idle)
@@ -460,9 +459,7 @@ class Runner:
         refusals = self.databases.refusals
         call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(following), "teardown")
         if call.excinfo is not None and self.databases.refusals == refusals:
-            self.leftover_failed = True
-            sys.__stderr__.write(f"error in the teardown after the last test:\n{call.excinfo.getrepr()}\n")
-            sys.__stderr__.flush()
+            self.teardowns.fail_without_test(call.excinfo)
 
     # Called by the hooks.
 

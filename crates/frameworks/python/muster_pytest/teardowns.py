@@ -6,10 +6,12 @@ later ones. If the teardown fails then, too, it counts once: for the last test t
 
 from __future__ import annotations
 
+import sys
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from _pytest._code import filter_traceback
 from _pytest.fixtures import FixtureDef
 
 from muster_pytest import limits
@@ -65,6 +67,7 @@ class Teardowns:
         self.users: dict[Key, list[int]] = {}
         # The last test of this process that waits for each fixture.
         self.last: dict[Key, int] = defaultdict(int)
+        self.has_failed_without_test = False
 
     def note(self, item: pytest.Item, call: pytest.CallInfo[object]) -> None:
         """Call for each exception of a test. A fixture with parameters is also torn down in a setup."""
@@ -73,6 +76,14 @@ class Teardowns:
             self.failed |= keys
             if call.when == "setup" and self.runner.item is None:
                 self.between |= keys - {OTHER}
+
+    def fail_without_test(self, error: pytest.ExceptionInfo[BaseException]) -> None:
+        """Prints the error of a teardown that ran after its last test had a result."""
+        self.has_failed_without_test = True
+        shown = error.traceback.filter(lambda entry: filter_traceback(entry) and entry.frame.f_globals.get("__package__") != __package__)
+        if shown and not self.runner.config.getoption("fulltrace", False):
+            error.traceback = shown
+        print(f"error in the teardown after the last test:\n{error.getrepr()}", file=sys.__stderr__, flush=True)
 
     def failed_setup(self, entry: Entry) -> list[pytest.TestReport]:
         """The reports of a failed setup, if repeated tests have met such a teardown too. In another process, they may have passed."""

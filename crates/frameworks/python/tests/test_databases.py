@@ -103,7 +103,7 @@ def test_second_runner_gives_way_before_it_writes(suite, keeper, project, name):
     assert f"tests share {project}, so fewer slots were used" in keeper.finish()[1]
 
 
-@pytest.mark.parametrize(("name", "code"), [("empties_later", 0), ("breaks_later", 1)])
+@pytest.mark.parametrize(("name", "code"), [("empties_later", 0), ("breaks_later", 87)])
 def test_last_teardown_ignores_only_a_refusal(suite, keeper, project, name, code):
     keeper.load()
     run(keeper, 0, "connects")

@@ -5,8 +5,9 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use muster_proto::session_end::{DIED_IN_TEST, FORGIVEN};
+use muster_proto::session_end::{DIED_IN_TEST, FORGIVEN, TEARDOWN_FAILED};
 use muster_proto::v1::RunnersEnded;
+use muster_report::ends::LATE_TEARDOWN;
 use tokio::sync::oneshot;
 
 use crate::exit_code::{FAILED, Failure, INCOMPLETE, OK};
@@ -150,6 +151,7 @@ pub(super) fn trouble(ended: &RunnersEnded) -> Option<Trouble> {
         (FORGIVEN, 0) => {
             Some(Trouble { code: OK, line: "tests failed, but a plugin set pytest's exit code to 0".into() })
         }
+        (TEARDOWN_FAILED, 0) => Some(Trouble { code: FAILED, line: LATE_TEARDOWN.to_owned() }),
         (DIED_IN_TEST, _) => Some(Trouble { code: INCOMPLETE, line: DIED_WITH_TEST.to_owned() }),
         (_, signal @ 1..) => {
             let name = attempt::signal_name(signal);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use muster_frameworks::pytest::listing::{Item, Problem};
 use muster_frameworks::pytest::names;
 use muster_proto::v1::{AttemptReport, Expectation, Outcome, TaskResult, TaskRow};
+use muster_report::ends::LATE_TEARDOWN;
 
 use super::case;
 use super::model::{Kind, Status, TestCase};
@@ -43,6 +44,12 @@ pub(super) fn test_case(row: &TaskRow, item: &str, output: Option<&[u8]>, style:
 pub(super) fn not_loaded(problem: &Problem, style: &Style) -> TestCase {
     let text = names::xml(&console::strip_ansi_codes(&problem.text));
     without_run(&problem.item, Status { text, ..Status::new(Kind::Error, NOT_LOADED) }, style)
+}
+
+/// Returns the `testcase` for a teardown that belongs to no test.
+pub(super) fn late_teardown(printed: &[u8], style: &Style) -> TestCase {
+    let text = names::xml(&console::strip_ansi_codes(&String::from_utf8_lossy(printed)));
+    without_run("pytest::teardown", Status { text, ..Status::new(Kind::Error, LATE_TEARDOWN) }, style)
 }
 
 /// Returns the `testcase` for a module that was skipped in a suite that could not be loaded.

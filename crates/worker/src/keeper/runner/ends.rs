@@ -8,6 +8,7 @@ use muster_frameworks::parse::libtest_text::of_unfinished;
 use muster_frameworks::programs::of_item;
 use muster_frameworks::runner_protocol::{Expectation as TestExpectation, Outcome as TestOutcome, TestResult};
 use muster_proto::limits::MESSAGE_TEXT_BYTES_MAX;
+use muster_proto::session_end::TEARDOWN_FAILED;
 use muster_proto::v1::{Expectation, KeeperExited, KeyValue, Outcome, StopCause, TestDetail};
 
 use super::super::attempt::{Attempt, blank, not_started};
@@ -176,7 +177,9 @@ impl Template {
             self.runners_exit_code = code.max(1);
         }
         let copied = printed_to(&self.output_path).and_then(|mut target| {
-            writeln!(target, "a runner ended between two tests: {}", how_it_ended(process))?;
+            if code != TEARDOWN_FAILED {
+                writeln!(target, "a runner ended between two tests: {}", how_it_ended(process))?;
+            }
             for suffix in ["", ".out", ".err"] {
                 copy(&with_suffix(stdio_path, suffix), 0, RUNNER_PRINTED_BYTES_MAX, &mut target)?;
             }
