@@ -10,6 +10,7 @@ import shutil
 import sqlite3
 import subprocess
 import sys
+import tarfile
 import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -103,6 +104,8 @@ class Prepared:
         self.env["CARGO_NET_OFFLINE"] = "true"
 
     def fetch_from_pypi(self) -> None:
+        if not hasattr(tarfile, "data_filter"):
+            sys.exit(f"{sys.executable} cannot unpack archives safely: run this script with Python 3.11.4 or newer")
         name, wanted = self.suite.name, f"{self.suite.name}=={self.suite.version}"
         sh([sys.executable, "-m", "venv", "--without-pip", str(self.home / "venv")], self.home)
         pip = [sys.executable, "-m", "pip", "--python", str(self.python), "-q", "--disable-pip-version-check"]
