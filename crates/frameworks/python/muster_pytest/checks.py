@@ -119,15 +119,18 @@ class Checks:
         self.sequence.add(entry["item"])
         self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.gaps.note_start(entry.get("whole_group", 0))
-        self.has_failed_before = bool(self.sequence.board.doubted[self.sequence.last]) or not self.repairs.directory
+        doubt = self.sequence.board.doubted[self.sequence.last]
+        self.has_failed_before = bool(doubt) or not self.repairs.directory
         self.traces.begin(start_s)
-        self.is_only_timed = bool(self.sequence.board.doubted[self.sequence.last] & ONLY_TIMED)
-        self.was_skipped = bool(self.sequence.board.doubted[self.sequence.last] & SKIPPED)
+        self.is_only_timed, self.was_skipped = bool(doubt & ONLY_TIMED), bool(doubt & SKIPPED)
         self.was_in_order = self.lacks_data = False
-        if self.sequence.board.doubted[self.sequence.last]:
+        if doubt:
             self.repairs.watch(self.sequence.last, self.sequence.board.groups)
 
     def reports_that_count(self, item: pytest.Item, reports: list[pytest.TestReport]) -> list[pytest.TestReport]:
+        if not self.repairs.reports:
+            self.is_repaired, self.failures = False, (None, None)
+            return reports
         before = failure_in(self.repairs.reports)
         skips_again = self.was_skipped and self.lacks_data
         first = self.repairs.first_failure(item, has_failed=skips_again or any(report.failed for report in reports))

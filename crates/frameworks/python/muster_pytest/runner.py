@@ -369,7 +369,8 @@ class Runner:
         finally:
             self.databases.end()
             self.ports.end()
-        self.unrestored.after_test(self.checks.sequence.last, item.nodeid)
+        if not self.is_whole:
+            self.unrestored.after_test(self.checks.sequence.last, item.nodeid)
 
     def leave(self):
         self.leaving = True

@@ -89,6 +89,7 @@ class Template:
         if self.held is not None:
             self.held.deaf = True
             self.session.config.pluginmanager.register(terminal.Progress(self.held, context.stdio))
+            terminal.skip_progress(self.session.config)
         kind = WholeSession if self.finished is None else FinishedSession
         runner = kind(self.session, context, self.tests, self.connection)
         runner.finished = self.finished

@@ -83,22 +83,13 @@ class Progress:
         self.scribe = Scribe(path)
         held.aside = self.scribe
 
-    def hear_nothing(self):
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_runtest_logstart(self):
         self.held.aside = None
         yield
         self.held.aside = self.scribe
 
-    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_runtest_logstart(self):
-        yield from self.hear_nothing()
-
-    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_runtest_logreport(self):
-        yield from self.hear_nothing()
-
-    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_runtest_logfinish(self):
-        yield from self.hear_nothing()
+    pytest_runtest_logreport = pytest_runtest_logfinish = pytest_runtest_logstart
 
 
 class Silent:
@@ -150,8 +141,14 @@ def leave_summaries_of_others(config):
     for name in MUSTERS:
         setattr(reporter, name, nothing)
     reporter.short_test_summary = partial(list_expected_failures, reporter)
-    # Replayed reports of several runners would make it work out a relative path for each test.
-    reporter._show_progress_info = reporter.showfspath = False
+    skip_progress(config)
+
+
+def skip_progress(config: pytest.Config) -> None:
+    """Nobody sees the reporter's lines about tests, but it would work out a path and a percentage for each."""
+    reporter = config.pluginmanager.getplugin("terminalreporter")
+    if reporter is not None:
+        reporter._show_progress_info = reporter.showfspath = False
 
 
 def list_expected_failures(reporter: "pytest.TerminalReporter") -> None:

@@ -45,10 +45,15 @@ class Unrestored:
     def __init__(self) -> None:
         self.original = current()
         self.last_unchanged = dict.fromkeys(CURES, -1)
+        self.last_all_unchanged = -1
         self.changers: dict[str, tuple[int, str]] = {}
 
     def after_test(self, position: int, nodeid: str) -> None:
-        for setting, original, now in zip(CURES, self.original, current()):
+        values = current()
+        if values == self.original:
+            self.last_all_unchanged, self.changers = max(self.last_all_unchanged, position), {}
+            return
+        for setting, original, now in zip(CURES, self.original, values):
             if now == original:
                 self.last_unchanged[setting] = max(self.last_unchanged[setting], position)
                 self.changers.pop(setting, None)
@@ -57,8 +62,10 @@ class Unrestored:
 
     def summary(self) -> Summary:
         """Call after the last teardown, because a fixture may change back."""
-        values = zip(CURES, self.original, current())
-        return {each: (self.last_unchanged[each], None if now == original else self.changers.get(each)) for each, original, now in values}
+        return {
+            each: (max(self.last_unchanged[each], self.last_all_unchanged), None if now == original else self.changers.get(each))
+            for each, original, now in zip(CURES, self.original, current())
+        }
 
 
 def tell(summaries: list[Summary]) -> None:
