@@ -1,4 +1,4 @@
-//! Tests that use a server which was running before them. It sees them in pytest's order.
+//! Tests that use a database, or a server which was running before them. It sees them in pytest's order.
 
 use std::net::TcpListener;
 
@@ -80,4 +80,37 @@ fn later_data_hides_no_failure() {
     assert 'c' in open(b'requests').read()\n";
     let (first, last) = (sends("a"), format!("{looks}{}", sends("c")));
     assert_run(&[("test_a.py", &first), ("test_b.py", units), ("test_c.py", &last)], 1, "a c");
+}
+
+/// The application makes its table only if the file is missing, and nothing empties it.
+const SHOP: &str = "\
+import os, sqlite3
+def add():
+    is_new = not os.path.exists('shop.db')
+    database = sqlite3.connect('shop.db', isolation_level=None)
+    if is_new: database.execute('create table orders (id)')
+    return database.execute('insert into orders values (1)').lastrowid
+";
+
+/// Slow tests without data come first, so a slot from the middle reaches the database early.
+fn assert_shop(checks: &[&str], result: &str) {
+    let units = "import pytest, time\n@pytest.mark.parametrize('n', range(4))\ndef test_unit(n): time.sleep(0.4)\n";
+    let tests =
+        checks.iter().zip(1..).map(|(check, number)| format!("def test_{number}(): assert shop.add() {check}\n"));
+    let orders = format!("import shop\n{}", tests.collect::<String>());
+    let Some(suite) = Suite::new(&[("shop.py", SHOP), ("test_a.py", units), ("test_b.py", &orders)]) else { return };
+    for slots in ["2", "2", "4"] {
+        suite.muster(&["--slots", slots]).says(result);
+        std::fs::remove_file(suite.sandbox.path("shop.db")).expect("the tests have made it");
+    }
+}
+
+#[test]
+fn tests_build_on_each_other_in_a_database() {
+    assert_shop(&["== 1", "== 2", "== 3", "== 4", "== 5", "== 6", "== 7", "== 8"], "12 selected = 12 passed");
+}
+
+#[test]
+fn later_rows_hide_no_failure() {
+    assert_shop(&["== 1", "> 2", "== 3"], "7 selected = 6 passed + 1 failed");
 }

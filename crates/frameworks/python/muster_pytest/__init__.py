@@ -99,6 +99,7 @@ run: tests may have changed either.
     peers.py        ... and servers that several runners use
     databases.py    databases that only one runner may use
     data_order.py   ... and whether their data is as in pytest
+    data_users.py   ... and which tests reset or need that data
     drivers.py      ... and the drivers that connect to them
     sqlite_files.py ... and which files of SQLite count
     servers.py      ... and which other servers

@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+import re
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import servers, sqlite_files
+from muster_pytest import listeners, servers, sqlite_files
+from muster_pytest.data_users import DataUsers, Reset
 from muster_pytest.drivers import SQLITE
 from muster_pytest.peers import LASTING_DATA
 
 if TYPE_CHECKING:
+    import pytest
+
     from muster_pytest.drivers import Database
+
+# Names with a process id, a time or a random part have several digits.
+GENERATED = re.compile(r"[a-z].*\d.*\d|\d.*\d.*[a-z]", re.IGNORECASE)
 
 
 class DataOrder:
@@ -19,12 +27,16 @@ class DataOrder:
         self.runner, self.peers = runner, runner.ports.peers
         # The keeper knows that all tests before this one have ended.
         self.leads = False
-        # Those that it has taken after all earlier tests.
+        # Those that it has taken with the first test that needs them.
         self.taken: set[Database] = set()
+        # If tests before this position come here, they find later data.
+        self.begins_at = 0
         # Other runners would surely get the same.
         self.has_common_server = False
         # Those in which a new process would find the old data.
         self.never_reset: set[Database] = set()
+        # The last test that has begun, and what it has connected to.
+        self.item: pytest.Item
         self.of_test: set[Database] = set()
         # What the keeper and the other runners were last told.
         self.is_shared = self.is_lasting = False
@@ -34,11 +46,33 @@ class DataOrder:
         sequence = self.runner.checks.sequence
         return self.leads or bool(sequence.board.have_ended_before(sequence.last))
 
+    @cached_property
+    def users(self) -> DataUsers:
+        return DataUsers(self.runner.tests.values())
+
+    def reset(self) -> Reset:
+        """How the setups of the test reset the data."""
+        try:
+            return self.users.reset_by(self.item)
+        except Exception:  # noqa: BLE001 - unreadable code must not fail the test, and this answer keeps pytest's order.
+            return Reset.NEVER
+
+    def has_earlier_user(self) -> bool:
+        """Whether an unfinished earlier test seems to need the same database. Call only while no runner has one."""
+        sequence, tests = self.runner.checks.sequence, list(self.runner.tests.values())
+        ended = (test for position, test in enumerate(tests) if sequence.board.has_ended(position))
+        earlier = (tests[position] for position in range(sequence.last) if not sequence.board.has_ended(position))
+        try:
+            return self.users.has_similar(self.item, earlier, without_data=ended)
+        except Exception:  # noqa: BLE001 - as in `reset`.
+            return True
+
     def add(self, database: Database, is_common: bool, by_fixture: bool) -> None:
-        """A fixture that connects to a database usually resets it."""
+        if not (self.taken or self.is_first()):
+            self.begins_at = self.runner.checks.sequence.last
         self.taken.add(database)
         self.has_common_server |= is_common
-        if is_common or not (by_fixture or database.kind == servers.OTHER):
+        if is_common or (database.kind != servers.OTHER and (not by_fixture or self.reset() is Reset.NEVER)):
             self.never_reset.add(database)
 
     def remove(self, database: Database) -> None:
@@ -64,7 +98,8 @@ class DataOrder:
 
     def would_spoil_check(self) -> bool:
         """Whether the last test had pytest's data, while its check would find that of later tests."""
-        return self.is_shared and any(map(self.may_have_used, list(self.never_reset)))
+        is_in_order = self.is_shared and self.runner.checks.sequence.last >= self.begins_at
+        return is_in_order and any(map(self.may_have_used, list(self.never_reset)))
 
     def may_have_used(self, database: Database) -> bool:
         """Only Python's sockets show whether a connection of an earlier test is still open."""
@@ -72,3 +107,16 @@ class DataOrder:
             return sqlite_files.is_changed(database.host)
         is_seen = database.kind == servers.OTHER and database.port in self.peers.known
         return not is_seen or database in self.of_test or database.port in self.peers.of_test
+
+
+def is_same_everywhere(database: Database) -> bool:
+    """Whether other runners would probably get the same, and write to it."""
+    name = database.host.rpartition("/")[2].partition(".")[0] if database.kind == SQLITE else database.name
+    if GENERATED.search(name):
+        return False
+    if database.kind == SQLITE:
+        return sqlite_files.is_changed(database.host)
+    if database.host.startswith("/"):
+        # The socket of a server that this run has started is new.
+        return not sqlite_files.is_changed(database.host + f"/.s.PGSQL.{database.port}" * (database.kind == "PostgreSQL"))
+    return servers.is_fixed(database.port) and not (database.host == "localhost" and listeners.is_new(database.port))

@@ -18,7 +18,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from muster_pytest import gathering, limits, servers, sqlite_files
-from muster_pytest.data_order import DataOrder
+from muster_pytest.data_order import DataOrder, is_same_everywhere
+from muster_pytest.data_users import Reset
 from muster_pytest.drivers import SQLITE
 from muster_pytest.outcome import first_line
 from muster_pytest.peers import ANY_DATABASE, DATABASES
@@ -56,13 +57,13 @@ class Databases:
         self.in_aware_setup = False
         self.timer: threading.Timer | None = None
 
-    def begin(self) -> None:
+    def begin(self, item: pytest.Item) -> None:
         """Call before each test."""
         if self.ports.descriptor < 0:
             return
         self.plugin.drivers.listener = self.ports.listener = self.connected
         self.may_give_way = self.is_exclusive and self.runner.has_others
-        self.is_in_test, self.order.of_test = True, set()
+        self.is_in_test, self.order.item, self.order.of_test = True, item, set()
 
     def before_teardown(self) -> None:
         """A teardown is never interrupted."""
@@ -127,8 +128,13 @@ class Databases:
         is_first = is_watched and self.order.is_first()
         # Tests that start one server after another must not search for each.
         is_common = is_watched and all(each.kind != servers.OTHER for each in list(self.allowed)) and servers.is_common(database)
-        if is_common and self.may_give_way and not is_first:
-            return False
+        if is_watched and self.may_give_way and not is_first:
+            if is_common:
+                return False
+            if self.may_begin_data(database):
+                is_first = not self.order.has_earlier_user()
+                if not is_first and is_same_everywhere(database):
+                    return False
         try:
             _lock(self.ports.descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, FIRST_LOCK + number_of(database))
         except OSError as error:
@@ -138,6 +144,11 @@ class Databases:
         if is_first:
             self.order.add(database, is_common, by_fixture=not (self.is_in_test and self.runner.reports))
         return True
+
+    def may_begin_data(self, database: Database) -> bool:
+        """Whether later tests may build on this one's data. If another runner has a database too, each probably has its own."""
+        is_first_of_run = not (self.allowed or self.ports.peers.count(self.ports.descriptor, ANY_DATABASE))
+        return is_first_of_run and not self.in_aware_setup and database.kind != servers.OTHER and self.order.reset() is not Reset.OFTEN
 
     def wait_for_first(self, database: Database) -> None:
         """Lets runners with earlier tests connect first, so that the tests of a database run in pytest's order."""

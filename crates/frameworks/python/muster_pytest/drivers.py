@@ -112,7 +112,7 @@ def of_pymongo(call: Call) -> Connection:
 
 def of_sqlite(call: Call) -> Connection:
     path = sqlite_files.path_of(call.named.get("database", call.first), call.named.get("uri", False))
-    return Connection(Database(SQLITE, path, 0, ""), call.result.close)
+    return Connection(Database(SQLITE, path, 0, ""), bool)
 
 
 def of_serial(call: Call) -> Connection | None:
@@ -143,8 +143,8 @@ DRIVERS: dict[str, dict[str, Reader]] = {
     "sqlite3.dbapi2": {"connect": of_sqlite},
     "serial.serialposix": {"Serial.open": of_serial},
 }
-# These are read before their call. Opening a serial port may reset the device that another runner is using.
-BEFORE = (of_serial,)
+# These are read before their call, which may reset a device, or make an empty file that another runner takes for a database.
+BEFORE = (of_serial, of_sqlite)
 
 
 class Unbound:

@@ -363,7 +363,7 @@ class Runner:
 
     def run_protocol(self, item: pytest.Item, following: object) -> None:
         self.ports.begin(item)
-        self.databases.begin()
+        self.databases.begin(item)
         try:
             self.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
         finally:

@@ -27,7 +27,8 @@ def has_fixed_name(path: str, project: str) -> bool:
     if folder == TEMPORARY:
         return not name.startswith("tmp")
     inside = path.removeprefix(project)
-    return inside.startswith(os.sep) and inside != path and not any(part in inside for part in ("/.", "/site-packages/", "/popen-gw"))
+    is_of_tool = any(part in inside for part in ("/.", "/site-packages/", "/popen-gw"))
+    return inside.startswith(os.sep) and inside != path and not is_of_tool and exists(folder)
 
 
 def is_changed(path: str) -> bool:

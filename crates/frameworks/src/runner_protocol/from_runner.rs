@@ -64,7 +64,7 @@ pub enum RunnerMessage {
     Companion {},
     /// A runner has taken a database or server, or has learnt that it is its own.
     Database {
-        /// Tests of other runners may need it, and none of those is listed earlier.
+        /// Tests of other runners may need it, and it seems that none of those is listed earlier.
         shared: bool,
     },
     /// A runner has dropped the tests that it had not begun.

@@ -5,20 +5,40 @@ use muster_frameworks::runner_protocol::KeeperMessage;
 use super::super::state::{Keeper, Now};
 use super::front;
 use super::process::{Runner, held_by};
-use super::waiting::{index_at, index_of};
+use super::waiting::{begin_at, index_at, index_of, place_of};
 use crate::limits::RUNNER_HOLD_MS_MAX;
 
 impl Keeper {
     /// The runner waits for the answer, so it begins no test that it got before the order counted.
     pub(super) fn note_database(&mut self, slot: usize, shared: bool) {
+        let ordered_from = if shared { self.begin_of_order(slot).unwrap_or(0) } else { 0 };
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
-        runner.has_database = shared;
+        (runner.has_database, runner.ordered_from) = (shared, ordered_from);
         let is_checking = runner.isolated || !runner.catch_up.tokens.is_empty();
         if shared && !(is_checking || runner.recalled || runner.stopping) {
             (runner.recalled, runner.told_drained) = (true, false);
             hub.tell(runner.id, &KeeperMessage::Recall {});
         }
         hub.tell(runner.id, &KeeperMessage::Noted {});
+    }
+
+    /// Returns the position of the group of the runner's test, if earlier tests are open. Those go on beside it.
+    fn begin_of_order(&self, slot: usize) -> Option<u64> {
+        let runner = self.slots[slot].runner.as_ref()?;
+        let begin = self.runners.suites.begin_of(&runner.current.front()?.start);
+        (self.first_open_elsewhere(runner.run, slot) < begin).then_some(place_of(begin, 0))
+    }
+
+    /// Lets a runner that has ended its ordered part help with the earlier tests, like any other.
+    pub(super) fn end_ordered_part(&mut self, slot: usize) {
+        let Some(runner) = self.slots[slot].runner.as_ref().filter(|runner| runner.ordered_from > 0) else { return };
+        let Some(suite) = self.runners.suites.known.get(&runner.run) else { return };
+        let held = self.suite_runners(runner.run, Some(slot)).flat_map(held_by).chain(&runner.fed);
+        let is_held = held.map(index_of).any(|index| index >= begin_at(runner.ordered_from));
+        let only_earlier_wait = suite.waiting.keys().next_back().is_some_and(|last| *last < runner.ordered_from);
+        if let Some(runner) = self.slots[slot].runner.as_mut().filter(|_| only_earlier_wait && !is_held) {
+            (runner.has_database, runner.ordered_from) = (false, 0);
+        }
     }
 
     /// Returns true if the runner gets its tests in the listed order. So does the last one after refusals.

@@ -6,18 +6,23 @@ use super::waiting::{Stand, Waiting, begin_at, end_of_group, index_at, place_of}
 
 /// Returns the position of the waiting test that is listed first.
 pub(super) fn first(waiting: &Waiting) -> Option<u64> {
-    heads(waiting).take_while(|place| is_begun(*place)).chain(first_free(waiting)).min_by_key(|place| index_at(*place))
+    first_from(waiting, 0)
+}
+
+fn first_from(waiting: &Waiting, from: u64) -> Option<u64> {
+    let free = heads(waiting, from).find(|place| !is_begun(*place));
+    heads(waiting, from).take_while(|place| is_begun(*place)).chain(free).min_by_key(|place| index_at(*place))
 }
 
 /// Returns the first position that is not in the middle of a whole group.
 pub(super) fn first_free(waiting: &Waiting) -> Option<u64> {
-    heads(waiting).find(|place| !is_begun(*place))
+    heads(waiting, 0).find(|place| !is_begun(*place))
 }
 
 /// Returns the position of the first waiting test of each whole group, and of each other test.
-fn heads(waiting: &Waiting) -> impl Iterator<Item = u64> {
+fn heads(waiting: &Waiting, begin: u64) -> impl Iterator<Item = u64> {
     let from = |from: u64| waiting.range(from..).next().map(|(place, _)| *place);
-    std::iter::successors(from(0), move |place| from(end_of_group(*place)))
+    std::iter::successors(from(begin), move |place| from(end_of_group(*place)))
 }
 
 fn is_begun(place: u64) -> bool {
@@ -36,12 +41,17 @@ pub(super) fn in_order(waiting: &Waiting, own: Stand, others: &[Stand]) -> Optio
         // It has passed tests already, and those could disturb its class.
         return same_group;
     }
-    let first = first(waiting)?;
+    let first = first_from(waiting, own.ordered_from)?;
     // The runner that stands closest before it goes on with its group.
     let has_group = |at: u64| continues_group(at, first) && own.at.is_none_or(|own| !(at..first).contains(&own));
     let is_earlier =
         |other: &Stand| other.at.is_some_and(has_group) || other.first_held.is_some_and(|held| held < index_at(first));
     (!others.iter().any(is_earlier)).then_some(first)
+}
+
+/// Returns true if a runner keeps the order, and no test before its part is waiting. Then the others make way for it.
+pub(super) fn has_leader(waiting: &Waiting, others: &[Stand]) -> bool {
+    others.iter().any(|other| other.keeps_order && first_free(waiting).is_none_or(|free| free >= other.ordered_from))
 }
 
 /// Returns true if the `next` test of a runner that stands `at` is left to the one that keeps the order.
@@ -103,6 +113,20 @@ mod tests {
         assert!(next(&waiting, recalled, &[busy(50, 50)]).is_empty());
         assert_eq!(next(&waiting, own, &[busy(200, 200)]), [51, 52, 53, 54]);
         assert_eq!(next(&suite(single([3, 4, 6].into_iter())), own, &[busy(5, 5)]), [3, 4]);
+    }
+
+    #[test]
+    fn earlier_tests_go_on_beside_a_database_from_the_middle() {
+        let waiting = suite(single((5..40).chain(51..60).chain(71..100)));
+        let own = Stand { ordered_from: place_of(50, 0), ..keeping(idle(50, 50)) };
+        // What lies before its part does not count as held.
+        let earlier = Stand { first_held: None, ..busy(4, 4) };
+        assert_eq!(next(&waiting, own, &[earlier]), [51, 52, 53, 54]);
+        assert_eq!(next(&waiting, busy(4, 4), &[own]), [5, 6, 7, 8]);
+
+        let (waiting, own) = (suite(single((5..40).chain(71..100))), Stand { at: Some(place_of(69, 69)), ..own });
+        assert!(next(&waiting, own, &[earlier, busy(70, 70)]).is_empty());
+        assert!(next(&suite(single(5..40)), own, &[earlier]).is_empty());
     }
 
     #[test]

@@ -38,7 +38,7 @@ impl Gap {
     /// Leaves out the rest of a group that stays with its runner. Idle slots ask after every test, so walking through it
     /// would take quadratic time.
     pub(super) fn all(waiting: &Waiting, others: &[Stand], pace: Pace) -> Vec<Self> {
-        let keeps_order = others.iter().any(|other| other.keeps_order);
+        let keeps_order = front::has_leader(waiting, others);
         let mut stands: Vec<Stand> = match keeps_order {
             true => front::stands(waiting, others),
             false => others.iter().filter(|other| other.at.is_some()).copied().collect(),

@@ -162,8 +162,10 @@ pub(crate) struct Runner {
     pub(super) wanted_back: BTreeSet<u64>,
     /// True if a new process could not replace the runner cheaply.
     pub(super) keeps_process: bool,
-    /// True if it has a database or server that the suite shares, and has taken it in the listed order.
+    /// True if it has a database or server that the suite shares, and has taken it before other tests needed it.
     pub(super) has_database: bool,
+    /// See [`super::waiting::Stand::ordered_from`].
+    pub(super) ordered_from: u64,
     /// Time when the framework ended its session. The runner executes no more tests after that.
     pub(super) session_over_ms: Option<u64>,
     /// Groups that are pinned to this runner: it was created for them, or has had tests of them.

@@ -26,8 +26,7 @@ pub(super) fn next(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) 
     if own.keeps_order {
         let listed = places.iter().zip(index_at(from)..).take_while(|(place, index)| index_at(**place) == *index);
         places.truncate(listed.count());
-    } else if others.iter().any(|other| other.keeps_order) && front::first_free(waiting).is_none_or(|free| from < free)
-    {
+    } else if front::has_leader(waiting, others) && front::first_free(waiting).is_none_or(|free| from < free) {
         places.retain(|place| *place < end_of_group(from));
     }
     places
@@ -54,7 +53,7 @@ fn going_on(waiting: &Waiting, own: Stand, others: &[Stand]) -> Option<u64> {
     let at = own.at?;
     let (next, _) = waiting.range((Excluded(at), Unbounded)).next()?;
     let is_anothers = others.iter().filter_map(|other| other.at).any(|other| at < other && other < *next);
-    let is_reserved = others.iter().any(|other| other.keeps_order) && front::is_reserved(waiting, at, *next);
+    let is_reserved = front::has_leader(waiting, others) && front::is_reserved(waiting, at, *next);
     (!is_anothers && !is_reserved).then_some(*next)
 }
 

@@ -11,7 +11,7 @@ use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
 use super::process::{Current, Runner, Stage, Template, held_by};
 use super::stretch;
-use super::waiting::{Pace, Stand, index_of};
+use super::waiting::{Pace, Stand, begin_at, index_of};
 use crate::limits::{
     QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LOW, STRETCH_RENEWAL_US, SUITE_TURN_MS,
 };
@@ -106,6 +106,7 @@ impl Keeper {
             return true;
         }
         let takes = runner.takes as usize;
+        self.end_ordered_part(slot);
         let (yields, must_wait) = (self.yields(slot, now), over.is_some() || self.runners.suites.is_paused(run));
         if !yields && !must_wait && self.catch_up(slot, now) {
             return true;
@@ -204,7 +205,13 @@ impl Keeper {
 
     /// Returns the positions of a suite's runners, except the runner in slot `but`.
     fn stands(&self, run: u64, but: Option<usize>, now: Now) -> Vec<Stand> {
-        self.suite_runners(run, but).map(|runner| self.stand(runner, now)).collect()
+        let asking = but.and_then(|slot| self.slots[slot].runner.as_ref());
+        let from = asking.map_or(0, |runner| begin_at(runner.ordered_from));
+        let stand = |runner| {
+            let first_held = held_by(runner).map(index_of).filter(|index| *index >= from).min();
+            Stand { first_held, ..self.stand(runner, now) }
+        };
+        self.suite_runners(run, but).map(stand).collect()
     }
 
     /// Returns the runners among which a suite is divided, except the runner in slot `but`.
@@ -217,16 +224,17 @@ impl Keeper {
 
     /// Returns the position of a runner, and the time until it is free.
     fn stand(&self, runner: &Runner, now: Now) -> Stand {
-        let Runner { at, group, has_database, .. } = *runner;
+        let Runner { at, group, has_database, ordered_from, .. } = *runner;
         Stand {
             at,
             group,
             opening_us: if runner.opening.group == group { runner.opening.us } else { 0 },
             busy_us: busy_us(runner, self.pace(runner.run), now),
             goal: runner.catch_up.goal,
-            first_held: held_by(runner).map(index_of).min(),
+            first_held: None,
             keeps_order: self.keeps_order(runner),
             has_database,
+            ordered_from,
         }
     }
 

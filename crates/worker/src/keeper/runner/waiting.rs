@@ -43,12 +43,14 @@ pub(super) struct Stand {
     pub(super) busy_us: u64,
     /// Index of a test that the runner will check after the earlier ones; 0 if there is none.
     pub(super) goal: u32,
-    /// Lowest index of the tests that it has not ended.
+    /// Lowest index of the tests that it has not ended, within the ordered part of the runner that asks.
     pub(super) first_held: Option<u32>,
     /// True if it must not pass a test that has not ended.
     pub(super) keeps_order: bool,
-    /// True if it has taken a shared database in the listed order.
+    /// True if it has taken a shared database before other tests needed it.
     pub(super) has_database: bool,
+    /// The order counts from this position on. Earlier tests were still open when it took the database.
+    pub(super) ordered_from: u64,
 }
 
 /// Known facts about the duration of tests.
