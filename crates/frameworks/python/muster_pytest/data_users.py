@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import enum
 import re
+import sys
+from traceback import walk_stack
 from types import ModuleType
 from typing import TYPE_CHECKING
 
 import pytest
 
-from muster_pytest import gathering
+from muster_pytest import gathering, limits
 from muster_pytest.callees import Callees
 from muster_pytest.surroundings import FOR_ALL, FOR_EACH
 
@@ -66,13 +68,20 @@ class DataUsers:
         return any(map(RESETTING.search, words))
 
     def has_similar(self, item: pytest.Item, candidates: Iterable[object], without_data: Iterable[object]) -> bool:
-        """Whether one of the candidates shares something with the test that none `without_data` has used."""
-        signs = self.used_by(item)
+        """Whether one of the candidates shares something with the test that is connecting, which none `without_data` has used."""
+        signs = self.used_by(item) | {frame.f_code for frame, _ in walk_stack(sys._getframe())}
         for other in one_for_each_function(without_data):
-            if not signs:
-                break
-            signs -= self.used_by(other)
-        return bool(signs) and any(not signs.isdisjoint(self.used_by(other)) for other in one_for_each_function(candidates))
+            signs -= self.reached_by(other)
+        return any(not signs.isdisjoint(self.reached_by(other)) for other in one_for_each_function(candidates))
+
+    def reached_by(self, item: pytest.Item) -> set[object]:
+        """What it uses, and the code that those functions call."""
+        reached, function = self.used_by(item), gathering.function_of(item)
+        functions = set(self.callees.reached([function] if function else []))
+        for _ in range(limits.CALL_DEPTH_MAX):
+            functions = {called for each in functions for called, _ in self.callees.named_by(each).functions}
+            reached.update(each.__code__ for each in functions)
+        return reached
 
     def used_by(self, item: pytest.Item) -> set[object]:
         """The names of the suite's fixtures, the project's functions, and the classes of global objects such as a client."""
@@ -81,5 +90,5 @@ class DataUsers:
         for named in map(callees.named_by, callees.reached([function] if function else [])):
             kinds = (type(each) for each in named.objects if not issubclass(type(each), (type, ModuleType)))
             used.update(id(kind) for kind in kinds if kind.__module__ != "builtins")
-            used.update(called for called, _ in named.functions)
+            used.update(called.__code__ for called, _ in named.functions)
         return used

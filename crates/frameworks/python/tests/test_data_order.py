@@ -84,6 +84,14 @@ def test_first_user_keeps_the_order_unless_the_data_is_reset(suite, keeper, setu
     assert told(runner) == shared
 
 
+def test_earlier_test_reaches_the_database_through_another_function(suite, keeper):
+    application = suite(shop="") / "application"
+    application.mkdir()
+    (application / "orders.py").write_text(SHOP.format(name="shop.db"))
+    parts = {"earlier": ("", "shop.begin()"), "later": BY_CODE, "shop": "from application.orders import *"}
+    assert outcome_of_later(suite, keeper, **parts) == "elsewhere"
+
+
 def test_old_file_may_only_be_read(suite, keeper):
     with contextlib.closing(sqlite3.connect(suite(shop="") / "shop.db")) as database:
         database.execute("create table orders (id)")
