@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from muster_pytest import listeners, servers, sqlite_files
 from muster_pytest.data_users import DataUsers, Reset
-from muster_pytest.drivers import SQLITE
+from muster_pytest.drivers import FILE, SQLITE
 from muster_pytest.peers import LASTING_DATA
 
 if TYPE_CHECKING:
@@ -105,12 +105,14 @@ class DataOrder:
         """Only Python's sockets show whether a connection of an earlier test is still open."""
         if database.kind == SQLITE:
             return sqlite_files.is_changed(database.host)
-        is_seen = database.kind == servers.OTHER and database.port in self.peers.known
+        is_seen = database.kind == FILE or (database.kind == servers.OTHER and database.port in self.peers.known)
         return not is_seen or database in self.of_test or database.port in self.peers.of_test
 
 
 def is_same_everywhere(database: Database) -> bool:
     """Whether other runners would probably get the same, and write to it."""
+    if database.kind == FILE:
+        return True
     name = database.host.rpartition("/")[2].partition(".")[0] if database.kind == SQLITE else database.name
     if GENERATED.search(name):
         return False

@@ -18,11 +18,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from muster_pytest import gathering, limits, servers, sqlite_files
+from muster_pytest.data_files import DataFiles
 from muster_pytest.data_order import DataOrder, is_same_everywhere
 from muster_pytest.data_users import Reset
-from muster_pytest.drivers import SQLITE
+from muster_pytest.drivers import FILE, SQLITE
 from muster_pytest.outcome import first_line
-from muster_pytest.peers import ANY_DATABASE, DATABASES
+from muster_pytest.peers import ANY_DATABASE, ANY_SQLITE, DATABASES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -52,6 +53,7 @@ class Databases:
         self.may_give_way = self.is_in_test = False
         self.allowed: set[Database] = set()
         self.order = DataOrder(runner)
+        self.files = DataFiles(self.plugin.drivers.project, self.connected)
         self.refused: Database | None = None
         self.refusals = 0
         self.in_aware_setup = False
@@ -64,6 +66,15 @@ class Databases:
         self.plugin.drivers.listener = self.ports.listener = self.connected
         self.may_give_way = self.is_exclusive and self.runner.has_others
         self.is_in_test, self.order.item, self.order.of_test = True, item, set()
+        self.files.is_in_test = self.is_exclusive and not self.runner.is_whole
+        self.look_for_files()
+
+    def look_for_files(self) -> None:
+        """Call after each part of a test. That may have imported the application, or another runner may have a file by now."""
+        if self.files.is_in_test:
+            self.files.read_new_modules()
+            if ANY_SQLITE not in self.ports.peers.known and self.ports.peers.count(self.ports.descriptor, ANY_SQLITE):
+                self.files.watch()
 
     def before_teardown(self) -> None:
         """A teardown is never interrupted."""
@@ -73,7 +84,8 @@ class Databases:
 
     def end(self) -> None:
         self.before_teardown()
-        for database in [each for each in list(self.allowed) if each.kind == SQLITE and not sqlite_files.exists(each.host)]:
+        self.files.is_in_test = False
+        for database in [each for each in list(self.allowed) if each.kind in (SQLITE, FILE) and not sqlite_files.exists(each.host)]:
             self.allowed.remove(database)
             self.order.remove(database)
             with contextlib.suppress(OSError):
@@ -83,6 +95,7 @@ class Databases:
     def stop(self) -> None:
         """Call after the last teardown. The hooks at the end of pytest must not fail."""
         self.may_give_way = False
+        self.files.stop()
         if self.refused is not None:
             self.runner.journal.keep_shared_database(str(self.refused))
 
@@ -108,7 +121,7 @@ class Databases:
             # It may only wait until the server of its database is up.
             return
         row = DATABASES[number_of(database) % len(DATABASES)]
-        if made.only_reads and not self.ports.peers.count(self.ports.descriptor, row):
+        if made.only_if_taken and not self.ports.peers.count(self.ports.descriptor, row):
             return
         is_free = not self.is_exclusive or self.take(database)
         can_stop = self.refused is not None or _thread() == self.main or self.can_interrupt()
@@ -141,6 +154,8 @@ class Databases:
             # If a test has closed the descriptor, nobody knows.
             return not isinstance(error, (BlockingIOError, PermissionError))
         self.ports.peers.mark(self.ports.descriptor, ANY_DATABASE)
+        if database.kind == SQLITE:
+            self.ports.peers.mark(self.ports.descriptor, ANY_SQLITE)
         if is_first:
             self.order.add(database, is_common, by_fixture=not (self.is_in_test and self.runner.reports))
         return True

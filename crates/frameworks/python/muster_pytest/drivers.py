@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     Reader = Callable[["Call"], "Connection | None"]
 
 LOOPBACK = frozenset(("", "127.0.0.1", "::1"))
-SQLITE = "SQLite"
+SQLITE, FILE = "SQLite", "the file"
 # Questions to a driver of ODBC.
 SQL_SERVER_NAME, SQL_DATABASE_NAME = 13, 16
 
@@ -52,8 +52,8 @@ class Call(NamedTuple):
 class Connection(NamedTuple):
     database: Database
     close: Callable[[], object]
-    # It counts only if some runner has written to that server.
-    only_reads: bool = False
+    # It counts only if some runner has written to that server or file.
+    only_if_taken: bool = False
 
 
 def connection(kind: str, host: object, port: Any, name: object, close: Callable[[], object]) -> Connection:
@@ -228,6 +228,6 @@ class Drivers:
             return result
         if self.listener is not None:
             self.listener(made)
-        elif self.loaded_with is None and not made.only_reads:
+        elif self.loaded_with is None and not made.only_if_taken:
             self.loaded_with = made.database
         return result

@@ -15,6 +15,8 @@ COLUMNS = 64
 ANY_DATABASE = 0
 DATABASES = range(1 << 16, 1 << 17)
 LASTING_DATA = DATABASES.stop
+# For the slots that have taken a file of SQLite.
+ANY_SQLITE = LASTING_DATA + 1
 
 
 class Sockets:

@@ -466,6 +466,7 @@ class Runner:
 
     def note_report(self, report):
         self.reports.append(report)
+        self.databases.look_for_files()
         self.failed_reports += report.failed and not hasattr(report, "wasxfail")
 
     def before_setup(self):

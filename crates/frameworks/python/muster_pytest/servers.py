@@ -78,7 +78,7 @@ def server(address: str, port: int, name: str, writes: bool, close: Callable[[],
     if address and (port in NAMED or is_near(address, port)):
         return drivers.connection(NAMED.get(port, OTHER), address, port, "", close)
     # One name may have many addresses.
-    return drivers.connection(OTHER, name, port, "", close)._replace(only_reads=not writes)
+    return drivers.connection(OTHER, name, port, "", close)._replace(only_if_taken=not writes)
 
 
 def is_common(database: drivers.Database) -> bool:
