@@ -97,8 +97,10 @@ fn assert_shop(checks: &[&str], result: &str) {
     let units = "import pytest, time\n@pytest.mark.parametrize('n', range(4))\ndef test_unit(n): time.sleep(0.4)\n";
     let tests =
         checks.iter().zip(1..).map(|(check, number)| format!("def test_{number}(): assert shop.add() {check}\n"));
-    let orders = format!("import shop\n{}", tests.collect::<String>());
-    let Some(suite) = Suite::new(&[("shop.py", SHOP), ("test_a.py", units), ("test_b.py", &orders)]) else { return };
+    let orders = format!("from app import shop\n{}", tests.collect::<String>());
+    let Some(suite) = Suite::new(&[("app/shop.py", SHOP), ("test_a.py", units), ("test_b.py", &orders)]) else {
+        return;
+    };
     for slots in ["2", "2", "4"] {
         suite.muster(&["--slots", slots]).says(result);
         std::fs::remove_file(suite.sandbox.path("shop.db")).expect("the tests have made it");
