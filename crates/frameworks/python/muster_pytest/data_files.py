@@ -46,7 +46,7 @@ class DataFiles:
         self.names: set[str] = set()
         self.modules: set[str] = set()
         self.left_bytes = limits.DATA_SOURCE_BYTES_MAX
-        self.may_write = self.has_hook = False
+        self.may_write = self.are_used = self.has_hook = False
         self.events = EVENTS
         # Between tests, muster reads files itself.
         self.is_in_test = False
@@ -61,7 +61,8 @@ class DataFiles:
             if type(path) is str and self.is_of_project(path) and not OF_TESTS.search(str(name)):
                 with contextlib.suppress(OSError), _FileIO(path) as file:
                     self.read(file.read(self.left_bytes))
-        if self.names and self.may_write and self.left_bytes > 0:
+        self.are_used = self.are_used or bool(self.names and self.may_write and self.left_bytes > 0)
+        if self.are_used:
             self.watch()
 
     def is_of_project(self, path: str) -> bool:

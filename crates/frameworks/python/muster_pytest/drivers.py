@@ -33,6 +33,8 @@ class Database(NamedTuple):
 
     def __str__(self) -> str:
         place = f"{self.host}:{self.port}" if self.port else self.host
+        if not place:
+            return self.kind
         return f"the {self.kind} database {self.name} at {place}" if self.name else f"{self.kind} at {place}"
 
 

@@ -26,6 +26,7 @@ def test_own_copy(tmp_path):
     shop.write(tmp_path / "orders.json")
     shutil.rmtree(tmp_path)
 def test_logs(): shop.log()
+def test_finds_nothing(): assert not os.path.exists(shop.PATH)
 def test_other_name(): shop.write("out.json")
 """
 
@@ -34,7 +35,7 @@ def outcomes(suite, keeper, *names, arguments=(), imports="import shop"):
     root = suite(shop=SHOP, test_a=TESTS.format(imports=imports))
     (root / "var").mkdir()
     (root / "var/orders.json").write_text("[]")
-    keeper.load(*arguments)
+    keeper.load(*arguments, env={"MUSTER_ONLY_WORKER": "1"} if "finds_nothing" in names else {})
     return [keeper.fork(slot, 2).run(f"test_a.py::test_{name}", others=True)[0]["outcome"] for slot, name in enumerate(names)]
 
 
@@ -49,6 +50,12 @@ def test_second_runner_gives_way_before_it_changes_the_file(suite, keeper, secon
 @pytest.mark.parametrize("names", [("reads", "reads"), ("writes", "own_copy"), ("logs", "logs"), ("other_name", "other_name")], ids="-".join)
 def test_second_runner_goes_on(suite, keeper, names):
     assert outcomes(suite, keeper, *names) == ["passed", "passed"]
+
+
+@pytest.mark.parametrize(("first", "outcome"), [("writes", "elsewhere"), ("reads", "failed")])
+def test_failure_moves_to_the_runner_with_the_file(suite, keeper, first, outcome):
+    """Python has no event for the question whether a file exists."""
+    assert outcomes(suite, keeper, first, "finds_nothing") == ["passed", outcome]
 
 
 def test_application_that_a_fixture_imports(suite, keeper):
