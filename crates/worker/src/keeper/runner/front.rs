@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_tests_go_on_beside_a_database_from_the_middle() {
+    fn earlier_tests_run_beside_an_ordered_part() {
         let waiting = suite(single((5..40).chain(51..60).chain(71..100)));
         let own = Stand { ordered_from: place_of(50, 0), ..keeping(idle(50, 50)) };
         // What lies before its part does not count as held.
