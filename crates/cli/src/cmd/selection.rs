@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use muster_frameworks::cargo::doc_examples::without_slot_mark;
+use muster_frameworks::cargo::rustup::restore_proxy;
 use muster_frameworks::config::causes;
 use muster_frameworks::{Framework, ListError, command};
 use muster_proto::v1::{ConfirmFailures, RetryElsewhere, RunOptions, RunnerSpec, TaskSpec};
@@ -211,7 +212,11 @@ pub(crate) fn task_differences(asked: &[TaskSpec], held: &[TaskSpec], complete: 
 
 /// Returns true if two tasks of the same name have the same command, item and group.
 fn is_same(a: &TaskSpec, b: &TaskSpec) -> bool {
-    let command = |spec: &TaskSpec| spec.command.as_ref().map(without_slot_mark);
+    let command = |spec: &TaskSpec| {
+        let mut command = spec.command.as_ref().map(without_slot_mark);
+        command.iter_mut().for_each(restore_proxy);
+        command
+    };
     (&a.item, a.group) == (&b.item, b.group) && (a.command == b.command || command(a) == command(b))
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 
 use super::Project;
 use crate::support::Sandbox;
@@ -45,6 +46,21 @@ fn examples_and_limited_jobs_run_alone() {
         before_rustdoc(&project, alone);
         project.run(words).exits(0).says("3 selected = 3 passed");
     }
+}
+
+#[test]
+fn rustdoc_starts_as_under_cargo() {
+    // Each proxy of rustup raises this number.
+    let example = "/// ```\n/// std::fs::write(\"depth\", format!(\"{:?}\", std::env::var(\"RUST_RECURSION_COUNT\"))).unwrap();\n/// ```";
+    let project = workspace(&[("a", &format!("{example}\npub fn f() {{}}\n"))]);
+    let (muster, mut cargo) = (project.muster(&[]), Command::new("cargo"));
+    let variables = muster.get_envs().filter_map(|(name, value)| Some((name, value?)));
+    cargo.arg("test").env_clear().envs(variables).current_dir(project.sandbox.path(""));
+    let [plain, ours] = [("cargo", cargo), ("muster", muster)].map(|(tool, command)| {
+        project.sandbox.start_command(tool, command).wait().exits(0);
+        project.sandbox.read("crates/a/depth")
+    });
+    assert_eq!(plain, ours);
 }
 
 #[test]

@@ -16,6 +16,7 @@ pub mod harness_words;
 mod listing;
 mod manifest;
 pub mod needed;
+pub mod rustup;
 mod shared_env;
 mod user_runner;
 

@@ -13,7 +13,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use muster_frameworks::cargo::{DOC_TESTS, needed, share_variables};
+use muster_frameworks::cargo::{DOC_TESTS, needed, rustup, share_variables};
 use muster_frameworks::go::arguments::Arguments;
 use muster_frameworks::programs::{self, Listing};
 use muster_frameworks::{BATCH_PLUGIN, Framework, described};
@@ -320,6 +320,9 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
         Goal::Run { .. } => select(place, &cwd, asked, None).await?,
         Goal::Rerun { .. } => select_all(place, &cwd, asked, None).await?,
     };
+    if place.cluster.is_none() {
+        selected.tasks.iter_mut().filter_map(|task| task.command.as_mut()).for_each(rustup::skip_proxy);
+    }
     // Each worker appends to its copy of the profile.
     selected.needed.extend(profile.clone());
     let writes = [
