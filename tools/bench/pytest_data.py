@@ -31,6 +31,8 @@ def connect():
 def count(): return connect().execute("select count(*) from orders").fetchone()[0]
 def add(): return connect().execute("insert into orders values (1)").lastrowid
 def empty(): connect().execute("delete from orders")
+def destroy():
+    if os.path.exists(PATH): os.remove(PATH)
 """,
     "json": """
 import json, os, pathlib
@@ -41,12 +43,36 @@ def add():
     PATH.write_text(json.dumps(count() + 1))
     return count()
 def empty(): PATH.write_text("0")
+def destroy(): PATH.unlink(missing_ok=True)
+""",
+    "folder": """
+import pathlib, shutil
+PATH = pathlib.Path("orders")
+def connect(): PATH.mkdir(exist_ok=True)
+def count(): return len(list(PATH.glob("*.json")))
+def add():
+    connect()
+    (PATH / f"{count()}.json").write_text("{}")
+    return count()
+def empty():
+    for path in PATH.glob("*"): path.unlink()
+def destroy(): shutil.rmtree(PATH, ignore_errors=True)
+""",
+    "shelf": """
+import pathlib, shelve
+def connect(): pass
+def count():
+    with shelve.open("orders") as orders: return len(orders)
+def add():
+    with shelve.open("orders") as orders: orders[str(len(orders))] = 1
+    return count()
+def empty(): shelve.open("orders", "n").close()
+def destroy():
+    for path in pathlib.Path().glob("orders*"): path.unlink()
 """,
 }
-FOR_BOTH = """
+FOR_ALL = """
 def keep(): pass
-def destroy():
-    if os.path.exists(PATH): os.remove(PATH)
 def price(): return 1
 """
 SLOTS, LIMIT_S = (2, 2, 4), 60
@@ -59,7 +85,7 @@ def write(at: Path, store: str, chance: random.Random) -> str:
     for folder in ("application", "tests"):
         (at / folder).mkdir(parents=True)
     (at / "pytest.ini").write_text("[pytest]\npythonpath = .\n")
-    (at / "application/shop.py").write_text(STORES[store] + FOR_BOTH)
+    (at / "application/shop.py").write_text(STORES[store] + FOR_ALL)
     head = "import time, pytest\nfrom application import shop\n"
     (at / "tests/conftest.py").write_text(f"{head}@pytest.fixture(scope={scope!r})\ndef data(): {steps}\n")
     rows, wrong = 0, chance.choice((0, 0, 0.2))
@@ -68,8 +94,7 @@ def write(at: Path, store: str, chance: random.Random) -> str:
         for index in range(chance.randint(2, 5)):
             if reset != "keep" and (scope == "function" or (scope == "module" and not index)):
                 rows = 0
-            # muster does not see a test that only finds the data file missing.
-            call = "count" if store == "sqlite" and chance.random() < 0.4 else "add"
+            call = "count" if chance.random() < 0.4 else "add"
             rows += uses_data and call == "add"
             check = f"shop.{call}() {'>' if chance.random() < wrong else '=='} {rows}" if uses_data else "shop.price()"
             seconds = chance.random() * (0.05 if uses_data else 0.5)
@@ -90,7 +115,8 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
     expected = results.of_junit(report)
     wrong = [] if expected else ["pytest has no results"]
     for name in ("first", "second"):
-        for path in (report, *at.glob("orders.*")):
+        shutil.rmtree(at / "orders", ignore_errors=True)
+        for path in (report, *at.glob("orders*")):
             path.unlink(missing_ok=True)
         argv = [args.muster, "run", f"--slots={slots}", "--python", str(python), f"--junit={report}"]
         ended = measured.run(argv, at, env, home / f"{name}.log", LIMIT_S)

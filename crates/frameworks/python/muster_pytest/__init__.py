@@ -102,7 +102,8 @@ run: tests may have changed either.
     data_users.py   ... and which tests reset or need that data
     drivers.py      ... and the drivers that connect to them
     sqlite_files.py ... and which files of SQLite count
-    data_files.py   ... and in which other files an application keeps its data
+    data_names.py   ... and in which other files and directories an application may keep its data
+    data_files.py   ... and when a test uses those
     servers.py      ... and which other servers
     clients.py      ... also those of browsers, gRPC and programs
     listeners.py    ... and who listens on a port

@@ -1,34 +1,35 @@
-"""Notices when a test opens a file in which the application keeps its data, such as `tasks.json`. That file is its database.
+"""Notices when a test uses a file or directory in which the application keeps its data, such as `tasks.json`. That is its database.
 
-The same hook stops a runner from deleting another one's file of SQLite.
+Deleting a database of SQLite or a shelf is a use, too.
 """
 
 from __future__ import annotations
 
-import contextlib
-import io
+import functools
 import os
-import re
 import sys
-from types import ModuleType
+from pathlib import PurePath
+from stat import S_ISDIR
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import limits, sqlite_files
-from muster_pytest.drivers import FILE, SQLITE, Connection, Database
+from muster_pytest import sqlite_files
+from muster_pytest.data_names import DataNames, entries
+from muster_pytest.drivers import FILE, SQLITE, Connection, Database, Unbound
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 # Tests may replace these.
-_FileIO, _modules = io.FileIO, sys.modules
-# A pattern that begins with a fixed character is quick.
-ENDING = re.compile(rb"""\.(?:jsonl?|csv|txt|pkl|pickle|ya?ml|ini|dat|xlsx)(?=["'])""")
-STEM = re.compile(rb"""["'/]([\w.-]+)$""")
-STEM_BYTES_MAX = 100
-WRITING = (b'"w', b"'w", b'"a"', b"'a'", b"r+", b".write", b".to_", b".save(", b"TinyDB")
-OF_TESTS = re.compile(r"(^|\.)(test_|conftest$|tests?(\.|$))|_test$")
+_stat = os.stat
 # By event: which argument has the path, and which the descriptor of a directory.
-EVENTS = {"open": (0, None), "os.remove": (0, 1), "os.rename": (1, 3)}
+OF_FILES = {"open": (0, None), "os.remove": (0, 1), "os.rename": (1, 3)}
+# Python has no event for a path that `os.stat` does not find.
+MISSING = "muster.missing"
+READING = ("os.listdir", "os.scandir", MISSING)
+REPLACING = ("os.remove", "os.rename")
+OF_FOLDERS = dict.fromkeys((*READING, "shutil.rmtree"), (0, None))
+# As in `[]`, with a line end.
+EMPTY_BYTES_MAX = 4
 
 
 def changes_data(path: str, mode: object, flags: int) -> bool:
@@ -38,36 +39,60 @@ def changes_data(path: str, mode: object, flags: int) -> bool:
     return any(letter in mode for letter in ("wx+" if path.endswith(".txt") else "wxa+"))
 
 
+def absolute(path: object) -> str:
+    """Empty for a descriptor, and if the test has deleted its working directory."""
+    try:
+        return sqlite_files.path_of(path, is_uri=False) if isinstance(path, (str, PurePath)) else ""
+    except OSError:
+        return ""
+
+
+def is_empty(path: str) -> bool:
+    """Hidden files only keep a directory in git."""
+    try:
+        status = _stat(path)
+        return all(name.startswith(b".") for name in entries(path)) if S_ISDIR(status.st_mode) else status.st_size <= EMPTY_BYTES_MAX
+    except OSError:
+        return False
+
+
 class DataFiles:
-    """One for each runner. Files that only tests name are left to `fixed_files`."""
+    """One for each runner."""
 
     def __init__(self, project: str, listener: Callable[[Connection], None]) -> None:
         self.project, self.listener = project, listener
-        self.names: set[str] = set()
-        self.modules: set[str] = set()
-        self.left_bytes = limits.DATA_SOURCE_BYTES_MAX
-        self.may_write = self.are_used = self.has_hook = False
-        self.events = EVENTS
+        self.names = DataNames(project)
+        self.are_used = self.has_hook = False
+        self.events = OF_FILES | OF_FOLDERS
+        # Those that a test has looked for, and none has changed since.
+        self.awaited: set[Database] = set()
         # Between tests, muster reads files itself.
         self.is_in_test = False
 
     def read_new_modules(self) -> None:
-        if len(_modules) == len(self.modules) or self.left_bytes <= 0:
-            return
-        modules = _modules.copy()
-        new, self.modules = modules.keys() - self.modules, set(modules)
-        for name in new:
-            path = vars(modules[name]).get("__file__") if type(modules[name]) is ModuleType else None
-            if type(path) is str and self.is_of_project(path) and not OF_TESTS.search(str(name)):
-                with contextlib.suppress(OSError), _FileIO(path) as file:
-                    self.read(file.read(self.left_bytes))
-        self.are_used = self.are_used or bool(self.names and self.may_write and self.left_bytes > 0)
+        self.names.read_new_modules()
+        self.are_used = self.are_used or self.names.may_have_data()
         if self.are_used:
             self.watch()
+            if self.names.may_ask and os.stat is _stat:
+                self.watch_missing()
 
-    def is_of_project(self, path: str) -> bool:
-        """Calls nothing that the test in flight may have replaced."""
-        return path.startswith(self.project) and path.endswith(".py") and "-packages/" not in path and "/lib/python" not in path
+    def watch_missing(self) -> None:
+        """Functions such as `Path.exists` ask `os.stat`."""
+
+        @functools.wraps(_stat)
+        def stat(path: Any, *, dir_fd: int | None = None, follow_symlinks: bool = True) -> os.stat_result:
+            __tracebackhide__ = True
+            try:
+                return _stat(path, dir_fd=dir_fd, follow_symlinks=follow_symlinks)
+            except FileNotFoundError:
+                if dir_fd is None:
+                    self.note_event(MISSING, (path,))
+                raise
+
+        vars(os)["stat"] = Unbound(stat)
+        for functions in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks):
+            functions.add(os.stat)
 
     def watch(self) -> None:
         """The hook slows every `id()` down for good, so only suites with such files get it."""
@@ -79,25 +104,44 @@ class DataFiles:
         """The hook cannot be removed, and is still called while Python clears the modules."""
         self.events = {}
 
-    def read(self, source: bytes) -> None:
-        self.left_bytes -= len(source)
-        self.may_write = self.may_write or any(sign in source for sign in WRITING)
-        for ending in ENDING.finditer(source):
-            if stem := STEM.search(source, max(0, ending.start() - STEM_BYTES_MAX), ending.start()):
-                self.names.add((stem[1] + ending[0]).decode())
-
     def note_event(self, event: str, arguments: tuple[Any, ...]) -> None:
         if event not in self.events:
             return
         __tracebackhide__ = True
         at, folder_at = self.events[event]
-        path = arguments[at]
-        if type(path) is not str or (folder_at and arguments[folder_at] not in (None, -1)):
+        if folder_at and arguments[folder_at] not in (None, -1):
             return
-        kind = FILE if path.rpartition("/")[2] in self.names else SQLITE
-        if kind == SQLITE and event == "open":
+        path = absolute(arguments[at])
+        changes = changes_data(path, *arguments[1:3]) if event == "open" else event not in READING
+        if not path or not (self.is_in_test or changes):
             return
-        only_reads = event == "open" and not changes_data(path, *arguments[1:3])
-        path = sqlite_files.path_of(path, is_uri=False)
-        if (self.is_in_test or not only_reads) and sqlite_files.has_fixed_name(path, self.project):
-            self.listener(Connection(Database(kind, path, 0, ""), bool, only_if_taken=only_reads or kind == SQLITE))
+        if place := self.place_of(event, path, changes):
+            database = Database(FILE, place, 0, "")
+            is_log = event == "open" and "a" in str(arguments[1])
+            if changes:
+                self.awaited.discard(database)
+            elif not is_log and self.awaits_data(place):
+                self.awaited.add(database)
+            self.listener(Connection(database, bool, only_if_taken=not (changes or database in self.awaited)))
+        elif event in REPLACING and sqlite_files.has_fixed_name(path, self.project):
+            for database in (Database(SQLITE, path, 0, ""), Database(FILE, sqlite_files.shelf_of(path), 0, "")):
+                self.listener(Connection(database, bool, only_if_taken=True))
+
+    def place_of(self, event: str, path: str, changes: bool) -> str:
+        """The data directory or data file that the event is about; empty if there is none."""
+        parent, _, name = path.rpartition("/")
+        is_folder = event in OF_FOLDERS and not (event == MISSING and "." in name)
+        folder = self.names.data_folder(path if is_folder else parent) if self.are_used and ".log" not in name else ""
+        # Files that have not changed are input, which all runners may read.
+        if folder and (changes or event != "open" or sqlite_files.is_changed(path)):
+            return folder
+        return path if name in self.names.files and sqlite_files.has_fixed_name(path, self.project) else ""
+
+    def deleted(self, databases: list[Database]) -> list[Database]:
+        """Those whose files are gone. Data that was only looked for is still to come."""
+        on_disk = (each for each in databases if each.kind == SQLITE or (each.kind == FILE and each not in self.awaited))
+        return [each for each in on_disk if not sqlite_files.has_data(each.host)]
+
+    def awaits_data(self, path: str) -> bool:
+        """Whether the application finds no data there yet, which earlier tests may be about to write."""
+        return self.names.is_wanted_by_store(path) and (sqlite_files.is_changed(path) or is_empty(path))

@@ -12,7 +12,6 @@ import select
 import signal
 import sys
 import threading
-import time
 import zlib
 from typing import TYPE_CHECKING, Any
 
@@ -24,7 +23,7 @@ from muster_pytest.data_order import DataOrder, is_same_everywhere
 from muster_pytest.data_users import Reset
 from muster_pytest.drivers import FILE, SQLITE, Database
 from muster_pytest.outcome import first_line
-from muster_pytest.peers import ANY_DATABASE, ANY_FILE, ANY_SQLITE, DATABASES
+from muster_pytest.peers import ANY_DATABASE, ANY_FILE, ANY_ON_DISK, DATABASES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -32,7 +31,7 @@ if TYPE_CHECKING:
     from muster_pytest.drivers import Connection
 
 # Tests may replace these.
-_lock, _getpid, _poll, _clock = fcntl.lockf, os.getpid, select.poll, time.clock_gettime
+_lock, _getpid, _poll = fcntl.lockf, os.getpid, select.poll
 _Timer, _thread, _kill = threading.Timer, threading.get_ident, signal.pthread_kill
 POLL_MS = 5
 # The locks are bytes of the file of ports, from this one on.
@@ -48,7 +47,7 @@ class Databases:
         self.runner = runner
         self.ports = runner.ports
         self.plugin = runner.config.pluginmanager.get_plugin("muster")
-        self.pid, self.main, self.began = _getpid(), _thread(), _clock(time.CLOCK_MONOTONIC)
+        self.pid, self.main = _getpid(), _thread()
         # False if the user says that tests can run side by side.
         self.is_exclusive = not (self.plugin.wishes.processes or runner.context.independent)
         self.may_give_way = self.is_in_test = False
@@ -74,7 +73,7 @@ class Databases:
         """Call after each part of a test. That may have imported the application, or another runner may have a file by now."""
         if self.files.is_in_test:
             self.files.read_new_modules()
-            if ANY_SQLITE not in self.ports.peers.known and self.ports.peers.count(self.ports.descriptor, ANY_SQLITE):
+            if ANY_ON_DISK not in self.ports.peers.known and self.ports.peers.count(self.ports.descriptor, ANY_ON_DISK):
                 self.files.watch()
 
     def before_teardown(self) -> None:
@@ -86,29 +85,21 @@ class Databases:
     def end(self) -> None:
         self.before_teardown()
         self.files.is_in_test = False
-        for database in [each for each in list(self.allowed) if each.kind in (SQLITE, FILE) and not sqlite_files.exists(each.host)]:
+        for database in self.files.deleted(list(self.allowed)):
             self.allowed.remove(database)
             self.order.remove(database)
             with contextlib.suppress(OSError):
                 _lock(self.ports.descriptor, fcntl.LOCK_UN, 1, FIRST_LOCK + number_of(database))
         if self.files.are_used and self.may_give_way and self.refused is None and self.may_have_missed_file():
-            self.refused = Database("a data file", "", 0, "")
+            self.refused = Database("the files of the application", "", 0, "")
         self.runner.gave_way |= self.refused is not None and self.may_give_way
 
     def may_have_missed_file(self) -> bool:
         """Whether the test has failed, perhaps without the data file of another runner. Its check would find later data."""
         runner, peers = self.runner, self.ports.peers
         is_new = runner.item is self.order.item and runner.checks.sequence.only_worker and not runner.checks.has_failed_before
-        if not is_new or ANY_FILE in peers.known or not any(report.failed for report in runner.reports):
-            return False
-
-        def is_taken() -> bool:
-            return peers.count(self.ports.descriptor, ANY_FILE) > 0
-
-        # Only at the start, so that failures in other suites cost no time.
-        left_ms = limits.DATABASE_WAIT_MS - int((_clock(time.CLOCK_MONOTONIC) - self.began) * 1000)
-        wait_until(lambda: is_taken() or self.order.is_first(), left_ms)
-        return is_taken()
+        has_failed = is_new and any(report.failed for report in runner.reports)
+        return has_failed and ANY_FILE not in peers.known and peers.count(self.ports.descriptor, ANY_FILE) > 0
 
     def stop(self) -> None:
         """Call after the last teardown. The hooks at the end of pytest must not fail."""
@@ -173,7 +164,9 @@ class Databases:
             return not isinstance(error, (BlockingIOError, PermissionError))
         self.ports.peers.mark(self.ports.descriptor, ANY_DATABASE)
         if database.kind in (SQLITE, FILE):
-            self.ports.peers.mark(self.ports.descriptor, ANY_SQLITE if database.kind == SQLITE else ANY_FILE)
+            self.ports.peers.mark(self.ports.descriptor, ANY_ON_DISK)
+        if database.kind == FILE:
+            self.ports.peers.mark(self.ports.descriptor, ANY_FILE)
         if is_first:
             self.order.add(database, is_common, by_fixture=not (self.is_in_test and self.runner.reports))
         return True

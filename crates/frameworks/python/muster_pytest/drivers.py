@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     Reader = Callable[["Call"], "Connection | None"]
 
 LOOPBACK = frozenset(("", "127.0.0.1", "::1"))
-SQLITE, FILE = "SQLite", "the file"
+SQLITE, FILE = "SQLite", "the data"
 # Questions to a driver of ODBC.
 SQL_SERVER_NAME, SQL_DATABASE_NAME = 13, 16
 
@@ -117,6 +117,12 @@ def of_sqlite(call: Call) -> Connection:
     return Connection(Database(SQLITE, path, 0, ""), bool)
 
 
+def of_dbm(call: Call) -> Connection:
+    path = sqlite_files.path_of(call.named.get("file", call.first), is_uri=False)
+    flag = call.named.get("flag", call.arguments[1] if len(call.arguments) > 1 else "r")
+    return Connection(Database(FILE, sqlite_files.shelf_of(path), 0, ""), bool, only_if_taken=flag.startswith("r"))
+
+
 def of_serial(call: Call) -> Connection | None:
     """Tests make their own pseudo-terminals, whose numbers come again."""
     name = call.first.portstr
@@ -143,10 +149,11 @@ DRIVERS: dict[str, dict[str, Reader]] = {
     "pymongo.synchronous.topology": MONGO,
     "pymongo.asynchronous.topology": MONGO,
     "sqlite3.dbapi2": {"connect": of_sqlite},
+    "dbm": {"open": of_dbm},
     "serial.serialposix": {"Serial.open": of_serial},
 }
 # These are read before their call, which may reset a device, or make an empty file that another runner takes for a database.
-BEFORE = (of_serial, of_sqlite)
+BEFORE = (of_serial, of_sqlite, of_dbm)
 
 
 class Unbound:
@@ -226,7 +233,7 @@ class Drivers:
             made = read(Call(arguments, named, result))
         except Exception:  # noqa: BLE001 - a mock stands for the connection, or the driver has changed.
             return result
-        if made is None or (made.database.kind == SQLITE and not sqlite_files.has_fixed_name(made.database.host, self.project)):
+        if made is None or (made.database.kind in (SQLITE, FILE) and not sqlite_files.has_fixed_name(made.database.host, self.project)):
             return result
         if self.listener is not None:
             self.listener(made)

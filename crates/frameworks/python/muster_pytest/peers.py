@@ -15,8 +15,8 @@ COLUMNS = 64
 ANY_DATABASE = 0
 DATABASES = range(1 << 16, 1 << 17)
 LASTING_DATA = DATABASES.stop
-# For the slots that have taken a file of SQLite, or a data file.
-ANY_SQLITE, ANY_FILE = LASTING_DATA + 1, LASTING_DATA + 2
+# For the slots that have taken a database in files, and for those whose files are not SQLite's.
+ANY_ON_DISK, ANY_FILE = LASTING_DATA + 1, LASTING_DATA + 2
 
 
 class Sockets:

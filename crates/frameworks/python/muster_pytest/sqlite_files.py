@@ -10,6 +10,8 @@ from urllib.parse import unquote
 _stat, _cwd, _normal = os.stat, os.getcwd, os.path.normpath
 BEGAN_NS = time.time_ns()
 TEMPORARY = os.environ.get("TMPDIR", "/tmp").rstrip(os.sep)
+# Each kind of dbm adds its own endings to the name of a shelf.
+SHELF_ENDINGS = (".db", ".dat", ".dir", ".pag", ".bak")
 
 
 def path_of(database: str | bytes | os.PathLike[str], is_uri: bool) -> str:
@@ -37,6 +39,18 @@ def is_changed(path: str) -> bool:
         return _stat(path).st_mtime_ns > BEGAN_NS or exists(f"{path}-wal")
     except OSError:
         return True
+
+
+def shelf_of(path: str) -> str:
+    """One name for all files of a shelf."""
+    while path.endswith(SHELF_ENDINGS):
+        path = path.rpartition(".")[0]
+    return path
+
+
+def has_data(path: str) -> bool:
+    """Whether it exists, or a shelf of that name does."""
+    return exists(path) or any(exists(path + first + second) for first in ("", ".db", ".dat") for second in SHELF_ENDINGS)
 
 
 def exists(path: str) -> bool:

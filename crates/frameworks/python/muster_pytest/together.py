@@ -5,13 +5,14 @@ from __future__ import annotations
 import ast
 import os
 import signal
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from muster_pytest import (
     anew,
     child,
+    drivers,
     forking,
     gathering,
     junit,
@@ -175,17 +176,25 @@ def of_locks(session: pytest.Session) -> str:
     return f"the suite locks {name} while it is loaded, which only one process can" if name else ""
 
 
+def of_database(muster: Any, wants_workers: bool, only_shelf: bool) -> str:
+    """An open shelf may have no descriptor, so forking seems safe."""
+    database = muster and muster.drivers.loaded_with
+    if not database or (only_shelf and database.kind != drivers.FILE):
+        return ""
+    may_share = wants_workers or muster.context.independent or muster.watch.asks_for_worker
+    return "" if may_share else f"the suite uses {database} while it is loaded. If its tests can run side by side, add -- -n auto"
+
+
 def of_process(session: pytest.Session, wants_workers: bool) -> str:
     """Where forking is not safe, each process would begin anew what belongs to the session."""
     muster = session.config.pluginmanager.get_plugin("muster")
     if muster is None or not forking.reason_against(muster.watch):
-        return ""
+        return of_database(muster, wants_workers, only_shelf=True)
     port = muster.watch.opened.listening()
     if port:
         return f"the suite listens on {port} from when it is loaded, which only one process can"
-    database = muster.drivers.loaded_with
-    if database and not (wants_workers or muster.context.independent or muster.watch.asks_for_worker):
-        return f"the suite uses {database} while it is loaded. If its tests can run side by side, add -- -n auto"
+    if reason := of_database(muster, wants_workers, only_shelf=False):
+        return reason
     for plugin in () if wants_workers else session.config.pluginmanager.get_plugins():
         begins, ends = (gathering.own_hooks(plugin, names) for names in (BEGINS, ENDS))
         if begins and ends and not (expects_workers(plugin) or only_removes_own_directory(plugin, begins, ends)):

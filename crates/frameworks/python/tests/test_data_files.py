@@ -31,10 +31,10 @@ def test_other_name(): shop.write("out.json")
 """
 
 
-def outcomes(suite, keeper, *names, arguments=(), imports="import shop"):
+def outcomes(suite, keeper, *names, arguments=(), imports="import shop", content="[1, 2]"):
     root = suite(shop=SHOP, test_a=TESTS.format(imports=imports))
     (root / "var").mkdir()
-    (root / "var/orders.json").write_text("[]")
+    (root / "var/orders.json").write_text(content)
     keeper.load(*arguments, env={"MUSTER_ONLY_WORKER": "1"} if "finds_nothing" in names else {})
     return [keeper.fork(slot, 2).run(f"test_a.py::test_{name}", others=True)[0]["outcome"] for slot, name in enumerate(names)]
 
@@ -54,8 +54,12 @@ def test_second_runner_goes_on(suite, keeper, names):
 
 @pytest.mark.parametrize(("first", "outcome"), [("writes", "elsewhere"), ("reads", "failed")])
 def test_failure_moves_to_the_runner_with_the_file(suite, keeper, first, outcome):
-    """Python has no event for the question whether a file exists."""
+    """muster does not see a test that only finds that the file exists."""
     assert outcomes(suite, keeper, first, "finds_nothing") == ["passed", outcome]
+
+
+def test_reading_an_empty_file_takes_it(suite, keeper):
+    assert outcomes(suite, keeper, "reads", "reads", content="[]") == ["passed", "elsewhere"]
 
 
 def test_application_that_a_fixture_imports(suite, keeper):

@@ -205,11 +205,12 @@ def test_file_of_sqlite(suite, keeper, name, command, more, second):
     assert [run(keeper, slot, "a")[1]["outcome"] for slot in (0, 1)] == ["passed", second]
 
 
-def test_file_of_sqlite_that_is_open_while_the_suite_is_loaded(suite, keeper):
-    suite(conftest="import sqlite3\nkept = sqlite3.connect('shop.db')", test_a="def test_0(): pass\ndef test_1(): pass")
+@pytest.mark.parametrize("call", ["sqlite3.connect('shop.db')", "shelve.open('shop')"])
+def test_file_that_is_open_while_the_suite_is_loaded(suite, keeper, call):
+    suite(conftest=f"import shelve, sqlite3\nkept = {call}", test_a="def test_0(): pass\ndef test_1(): pass")
     keeper.load()
     assert keeper.ready()["whole"]
-    assert "shop.db while it is loaded" in str(keeper.listing)
+    assert " while it is loaded. If its tests can run side by side" in str(keeper.listing)
 
 
 SERIAL = """
