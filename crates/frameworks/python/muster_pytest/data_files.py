@@ -7,20 +7,20 @@ from __future__ import annotations
 
 import functools
 import os
+import pathlib
 import sys
-from pathlib import PurePath
 from stat import S_ISDIR
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import sqlite_files
-from muster_pytest.data_names import DataNames, entries
+from muster_pytest.data_names import LOG, DataNames, entries
 from muster_pytest.drivers import FILE, SQLITE, Connection, Database, Unbound
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 # Tests may replace these.
-_stat = os.stat
+_stat, _Path = os.stat, pathlib.PurePath
 # By event: which argument has the path, and which the descriptor of a directory.
 OF_FILES = {"open": (0, None), "os.remove": (0, 1), "os.rename": (1, 3)}
 # Python has no event for a path that `os.stat` does not find.
@@ -33,16 +33,16 @@ EMPTY_BYTES_MAX = 4
 
 
 def changes_data(path: str, mode: object, flags: int) -> bool:
-    """Appended text is probably a log. With a mode, PyPy's flags are wrong."""
+    """With a mode, PyPy's flags are wrong."""
     if type(mode) is not str:
         return bool(flags & (os.O_WRONLY | os.O_RDWR))
-    return any(letter in mode for letter in ("wx+" if path.endswith(".txt") else "wxa+"))
+    return any(letter in mode for letter in ("wx+" if LOG.search(path) else "wxa+"))
 
 
 def absolute(path: object) -> str:
     """Empty for a descriptor, and if the test has deleted its working directory."""
     try:
-        return sqlite_files.path_of(path, is_uri=False) if isinstance(path, (str, PurePath)) else ""
+        return sqlite_files.path_of(path, is_uri=False) if isinstance(path, (str, _Path)) else ""
     except OSError:
         return ""
 
@@ -91,6 +91,9 @@ class DataFiles:
                 raise
 
         vars(os)["stat"] = Unbound(stat)
+        # Before Python 3.11, pathlib has its own reference.
+        if accessor := vars(pathlib).get("_normal_accessor"):
+            accessor.stat = os.stat
         for functions in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks):
             functions.add(os.stat)
 
@@ -135,7 +138,7 @@ class DataFiles:
         # Files that have not changed are input, which all runners may read.
         if folder and (changes or event != "open" or sqlite_files.is_changed(path)):
             return folder
-        return path if name in self.names.files and sqlite_files.has_fixed_name(path, self.project) else ""
+        return path if self.names.is_data_file(path) else ""
 
     def deleted(self, databases: list[Database]) -> list[Database]:
         """Those whose files are gone. Data that was only looked for is still to come."""

@@ -22,10 +22,15 @@ STEM_BYTES_MAX = 100
 WRITING = (b'"w', b"'w", b'"a"', b"'a'", b"r+", b".write", b".to_", b".save(", b"TinyDB", b"shutil.copy")
 LISTING = (b"listdir(", b"scandir(", b".iterdir(", b"glob(", b"os.walk(")
 # Surer signs than those of `WRITING`.
-SAVING = re.compile(rb"""\.write_(?:text|bytes)\(|\.dump\(|\.to_csv\(|, (?:mode=)?["'][wa]b?["'][,)]|\.open\(["'][wa]""")
+SAVING = re.compile(rb"""\.write_(?:text|bytes)\(|\.dump\(|\.to_csv\(|, ?(?:mode=)?["'][wa]b?["'][,)]|\.open\(["'][wa]""")
 ASKING = (b"exists(", b"isfile(", b"is_file(", b"isdir(", b"is_dir(", b".glob(")
 # Such files may be missing for good.
 OPTIONAL = re.compile(r"conf|setting|secret|credential|requirement|\.(ya?ml|ini)$", re.IGNORECASE)
+# Text that is appended to such a file is probably never read by a test.
+LOG = re.compile(r"(log|err|debug|out|trace|report|result|audit|event|history)[^/]*\.txt$", re.IGNORECASE)
+HOME = os.path.expanduser("~").rstrip("/")
+# Directories of tools, and temporary ones.
+NOT_FIXED = ("/.cache/", "-packages/", "/popen-gw", "/pytest-of-", "/tmp")
 OF_TESTS = re.compile(r"(^|\.)(test_|conftest$|tests?(\.|$))|_test$")
 # Tests write their own output there, and Python its bytecode.
 NOT_FOR_DATA = frozenset(("test", "tests", "testing", "__pycache__"))
@@ -83,6 +88,13 @@ class DataNames:
 
     def may_have_data(self) -> bool:
         return bool(self.files or self.may_list) and self.may_write and not self.is_too_large()
+
+    def is_data_file(self, path: str) -> bool:
+        folder, _, name = path.rpartition("/")
+        if name not in self.files or folder == sqlite_files.TEMPORARY:
+            return name in self.files
+        root = next((root for root in (self.project, HOME) if root and path.startswith(f"{root}/")), None)
+        return root is not None and not any(part in path.removeprefix(root) for part in NOT_FIXED)
 
     def is_wanted_by_store(self, path: str) -> bool:
         """Whether the innermost caller in the project is a module that may save this file later."""

@@ -12,6 +12,7 @@ import select
 import signal
 import sys
 import threading
+import time
 import zlib
 from typing import TYPE_CHECKING, Any
 
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
     from muster_pytest.drivers import Connection
 
 # Tests may replace these.
-_lock, _getpid, _poll = fcntl.lockf, os.getpid, select.poll
+_lock, _getpid, _poll, _clock = fcntl.lockf, os.getpid, select.poll, time.clock_gettime
 _Timer, _thread, _kill = threading.Timer, threading.get_ident, signal.pthread_kill
 POLL_MS = 5
 # The locks are bytes of the file of ports, from this one on.
@@ -47,7 +48,7 @@ class Databases:
         self.runner = runner
         self.ports = runner.ports
         self.plugin = runner.config.pluginmanager.get_plugin("muster")
-        self.pid, self.main = _getpid(), _thread()
+        self.pid, self.main, self.began = _getpid(), _thread(), _clock(time.CLOCK_MONOTONIC)
         # False if the user says that tests can run side by side.
         self.is_exclusive = not (self.plugin.wishes.processes or runner.context.independent)
         self.may_give_way = self.is_in_test = False
@@ -98,8 +99,16 @@ class Databases:
         """Whether the test has failed, perhaps without the data file of another runner. Its check would find later data."""
         runner, peers = self.runner, self.ports.peers
         is_new = runner.item is self.order.item and runner.checks.sequence.only_worker and not runner.checks.has_failed_before
-        has_failed = is_new and any(report.failed for report in runner.reports)
-        return has_failed and ANY_FILE not in peers.known and peers.count(self.ports.descriptor, ANY_FILE) > 0
+        if not is_new or ANY_FILE in peers.known or not any(report.failed for report in runner.reports):
+            return False
+
+        def is_taken() -> bool:
+            return peers.count(self.ports.descriptor, ANY_FILE) > 0
+
+        # Only at the start, so that failures in other suites cost no time.
+        left_ms = limits.DATABASE_WAIT_MS - int((_clock(time.CLOCK_MONOTONIC) - self.began) * 1000)
+        wait_until(lambda: is_taken() or self.order.is_first(), left_ms)
+        return is_taken()
 
     def stop(self) -> None:
         """Call after the last teardown. The hooks at the end of pytest must not fail."""

@@ -92,6 +92,14 @@ class Opened:
                 return os.path.basename(os.readlink(f"/proc/self/fd/{descriptor}"))
         return ""
 
+    def updated(self) -> Iterator[str]:
+        """The paths of the files that the suite has open for both reading and writing."""
+        for descriptor in descriptors():
+            known = identity(descriptor)
+            is_file = known is not None and known not in self.before and stat.S_ISREG(known[2])
+            if is_file and fcntl.fcntl(descriptor, fcntl.F_GETFL) & (os.O_RDWR | os.O_APPEND) == os.O_RDWR:
+                yield os.readlink(f"/proc/self/fd/{descriptor}")
+
     def listening(self) -> str:
         """What there can be only once: a port on which this process or a child of it listens."""
         known = {str(inode) for _, inode, _ in self.before}

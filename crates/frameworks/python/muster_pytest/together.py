@@ -23,6 +23,7 @@ from muster_pytest import (
     rewriting,
     scratch,
     snapshots,
+    sqlite_files,
     stores,
     tracers,
     unaware,
@@ -43,6 +44,8 @@ SHARING = (
 # By these the suite's own files begin and end something for the whole session.
 BEGINS = ("pytest_configure", "pytest_sessionstart")
 ENDS = ("pytest_sessionfinish", "pytest_unconfigure")
+# Open files with these endings hold no data of the application.
+NOT_DATA = (".log", ".lock", ".pid", " (deleted)")
 HARVESTS = frozenset(("session_results_dct", "session_results_df"))
 BEFORE_TEST = ("pytest_runtest_setup", "pytest_runtest_call")
 WITH_NEXT_TEST = ("pytest_runtest_protocol", "pytest_runtest_teardown")
@@ -176,24 +179,32 @@ def of_locks(session: pytest.Session) -> str:
     return f"the suite locks {name} while it is loaded, which only one process can" if name else ""
 
 
-def of_database(muster: Any, wants_workers: bool, only_shelf: bool) -> str:
-    """An open shelf may have no descriptor, so forking seems safe."""
-    database = muster and muster.drivers.loaded_with
-    if not database or (only_shelf and database.kind != drivers.FILE):
+def kept_data(muster: Any) -> drivers.Database | None:
+    """A shelf or data file that the suite has opened while it was loaded, as TinyDB does. Each process would overwrite it."""
+    database: drivers.Database | None = muster.drivers.loaded_with
+    if database and database.kind == drivers.FILE:
+        return database
+    paths = (path for path in muster.watch.opened.updated() if sqlite_files.has_fixed_name(path, muster.drivers.project))
+    return next((drivers.Database(drivers.FILE, path, 0, "") for path in paths if not path.endswith(NOT_DATA)), None)
+
+
+def of_database(muster: Any, database: drivers.Database | None, wants_workers: bool) -> str:
+    if not database or wants_workers or muster.context.independent or muster.watch.asks_for_worker:
         return ""
-    may_share = wants_workers or muster.context.independent or muster.watch.asks_for_worker
-    return "" if may_share else f"the suite uses {database} while it is loaded. If its tests can run side by side, add -- -n auto"
+    return f"the suite uses {database} while it is loaded. If its tests can run side by side, add -- -n auto"
 
 
 def of_process(session: pytest.Session, wants_workers: bool) -> str:
     """Where forking is not safe, each process would begin anew what belongs to the session."""
     muster = session.config.pluginmanager.get_plugin("muster")
-    if muster is None or not forking.reason_against(muster.watch):
-        return of_database(muster, wants_workers, only_shelf=True)
+    if muster is None:
+        return ""
+    if not forking.reason_against(muster.watch):
+        return of_database(muster, kept_data(muster), wants_workers)
     port = muster.watch.opened.listening()
     if port:
         return f"the suite listens on {port} from when it is loaded, which only one process can"
-    if reason := of_database(muster, wants_workers, only_shelf=False):
+    if reason := of_database(muster, muster.drivers.loaded_with or kept_data(muster), wants_workers):
         return reason
     for plugin in () if wants_workers else session.config.pluginmanager.get_plugins():
         begins, ends = (gathering.own_hooks(plugin, names) for names in (BEGINS, ENDS))

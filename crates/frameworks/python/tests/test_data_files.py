@@ -9,6 +9,9 @@ def write(path=PATH):
     with open(path, "w") as file: json.dump([os.getpid()], file)
 def read(): return pathlib.Path(PATH).read_text()
 def log(): open("log.txt", "a").close()
+def append(): open("todo.txt", "a").close()
+def hide(): write(".todo.json")
+def at_home(): write(pathlib.Path.home() / ".todo.json")
 def replace(): write("var/new"), os.replace("var/new", PATH)
 """
 TESTS = """
@@ -25,17 +28,20 @@ def test_removes(): os.remove(shop.PATH)
 def test_own_copy(tmp_path):
     shop.write(tmp_path / "orders.json")
     shutil.rmtree(tmp_path)
+def test_appends(): shop.append()
+def test_hides(): shop.hide()
+def test_at_home(): shop.at_home()
 def test_logs(): shop.log()
 def test_finds_nothing(): assert not os.path.exists(shop.PATH)
 def test_other_name(): shop.write("out.json")
 """
 
 
-def outcomes(suite, keeper, *names, arguments=(), imports="import shop", content="[1, 2]"):
+def outcomes(suite, keeper, *names, arguments=(), imports="import shop", content="[1, 2]", env=None):
     root = suite(shop=SHOP, test_a=TESTS.format(imports=imports))
     (root / "var").mkdir()
     (root / "var/orders.json").write_text(content)
-    keeper.load(*arguments, env={"MUSTER_ONLY_WORKER": "1"} if "finds_nothing" in names else {})
+    keeper.load(*arguments, env={"MUSTER_ONLY_WORKER": "1"} if "finds_nothing" in names else env or {})
     return [keeper.fork(slot, 2).run(f"test_a.py::test_{name}", others=True)[0]["outcome"] for slot, name in enumerate(names)]
 
 
@@ -56,6 +62,11 @@ def test_second_runner_goes_on(suite, keeper, names):
 def test_failure_moves_to_the_runner_with_the_file(suite, keeper, first, outcome):
     """muster does not see a test that only finds that the file exists."""
     assert outcomes(suite, keeper, first, "finds_nothing") == ["passed", outcome]
+
+
+@pytest.mark.parametrize("name", ["appends", "hides", "at_home"])
+def test_other_data_files(suite, keeper, tmp_path_factory, name):
+    assert outcomes(suite, keeper, name, name, env={"HOME": str(tmp_path_factory.mktemp("home"))}) == ["passed", "elsewhere"]
 
 
 def test_reading_an_empty_file_takes_it(suite, keeper):

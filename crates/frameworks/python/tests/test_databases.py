@@ -205,7 +205,7 @@ def test_file_of_sqlite(suite, keeper, name, command, more, second):
     assert [run(keeper, slot, "a")[1]["outcome"] for slot in (0, 1)] == ["passed", second]
 
 
-@pytest.mark.parametrize("call", ["sqlite3.connect('shop.db')", "shelve.open('shop')"])
+@pytest.mark.parametrize("call", ["sqlite3.connect('shop.db')", "shelve.open('shop')", "open('shop.json', 'w+')"])
 def test_file_that_is_open_while_the_suite_is_loaded(suite, keeper, call):
     suite(conftest=f"import shelve, sqlite3\nkept = {call}", test_a="def test_0(): pass\ndef test_1(): pass")
     keeper.load()
