@@ -86,7 +86,7 @@ class DataFiles:
             try:
                 return _stat(path, dir_fd=dir_fd, follow_symlinks=follow_symlinks)
             except FileNotFoundError:
-                if dir_fd is None:
+                if dir_fd is None and self.events:
                     self.note_event(MISSING, (path,))
                 raise
 
@@ -100,7 +100,14 @@ class DataFiles:
     def watch(self) -> None:
         """The hook slows every `id()` down for good, so only suites with such files get it."""
         if not self.has_hook:
-            sys.addaudithook(self.note_event)
+
+            # Python calls a plain function twice as quickly as a method.
+            def hook(event: str, arguments: tuple[Any, ...]) -> None:
+                if event in self.events:
+                    __tracebackhide__ = True
+                    self.note_event(event, arguments)
+
+            sys.addaudithook(hook)
             self.has_hook = True
 
     def stop(self) -> None:
@@ -108,8 +115,6 @@ class DataFiles:
         self.events = {}
 
     def note_event(self, event: str, arguments: tuple[Any, ...]) -> None:
-        if event not in self.events:
-            return
         __tracebackhide__ = True
         at, folder_at = self.events[event]
         if folder_at and arguments[folder_at] not in (None, -1):

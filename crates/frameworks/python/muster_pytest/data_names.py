@@ -22,7 +22,7 @@ STEM_BYTES_MAX = 100
 WRITING = (b'"w', b"'w", b'"a"', b"'a'", b"r+", b".write", b".to_", b".save(", b"TinyDB", b"shutil.copy")
 LISTING = (b"listdir(", b"scandir(", b".iterdir(", b"glob(", b"os.walk(")
 # Surer signs than those of `WRITING`.
-SAVING = re.compile(rb"""\.write_(?:text|bytes)\(|\.dump\(|\.to_csv\(|, ?(?:mode=)?["'][wa]b?["'][,)]|\.open\(["'][wa]""")
+SAVING = [re.compile(each) for each in (rb"\.(?:write_text|write_bytes|dump|to_csv)\(", rb'"[wa]b?"[,)]', rb"'[wa]b?'[,)]")]
 ASKING = (b"exists(", b"isfile(", b"is_file(", b"isdir(", b"is_dir(", b".glob(")
 # Such files may be missing for good.
 OPTIONAL = re.compile(r"conf|setting|secret|credential|requirement|\.(ya?ml|ini)$", re.IGNORECASE)
@@ -76,7 +76,7 @@ class DataNames:
         self.folders.clear()
         self.may_write = self.may_write or any(sign in source for sign in WRITING)
         self.may_list = self.may_list or any(sign in source for sign in LISTING)
-        if SAVING.search(source):
+        if any(sign.search(source) for sign in SAVING):
             self.stores.add(path)
             self.may_ask = self.may_ask or any(sign in source for sign in ASKING)
         for ending in ENDING.finditer(source):
