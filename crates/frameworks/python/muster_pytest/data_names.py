@@ -36,6 +36,12 @@ OF_TESTS = re.compile(r"(^|\.)(test_|conftest$|tests?(\.|$))|_test$")
 NOT_FOR_DATA = frozenset(("test", "tests", "testing", "__pycache__"))
 
 
+def is_for_data(path: str) -> bool:
+    """Whether it has the ending of a data file, and no name from `tempfile`."""
+    name = _encode(path).rpartition(b"/")[2]
+    return bool(ENDING.search(name + b'"')) and not name.startswith(b"tmp")
+
+
 def entries(folder: str) -> list[bytes]:
     """The hook of `data_files` ignores paths of bytes."""
     return _list(_encode(folder))

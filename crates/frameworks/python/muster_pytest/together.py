@@ -12,6 +12,7 @@ import pytest
 from muster_pytest import (
     anew,
     child,
+    data_names,
     drivers,
     forking,
     gathering,
@@ -44,8 +45,6 @@ SHARING = (
 # By these the suite's own files begin and end something for the whole session.
 BEGINS = ("pytest_configure", "pytest_sessionstart")
 ENDS = ("pytest_sessionfinish", "pytest_unconfigure")
-# Open files with these endings hold no data of the application.
-NOT_DATA = (".log", ".lock", ".pid", " (deleted)")
 HARVESTS = frozenset(("session_results_dct", "session_results_df"))
 BEFORE_TEST = ("pytest_runtest_setup", "pytest_runtest_call")
 WITH_NEXT_TEST = ("pytest_runtest_protocol", "pytest_runtest_teardown")
@@ -185,7 +184,7 @@ def kept_data(muster: Any) -> drivers.Database | None:
     if database and database.kind == drivers.FILE:
         return database
     paths = (path for path in muster.watch.opened.updated() if sqlite_files.has_fixed_name(path, muster.drivers.project))
-    return next((drivers.Database(drivers.FILE, path, 0, "") for path in paths if not path.endswith(NOT_DATA)), None)
+    return next((drivers.Database(drivers.FILE, path, 0, "") for path in paths if data_names.is_for_data(path)), None)
 
 
 def of_database(muster: Any, database: drivers.Database | None, wants_workers: bool) -> str:
