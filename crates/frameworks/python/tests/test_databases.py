@@ -210,7 +210,8 @@ def test_file_that_is_open_while_the_suite_is_loaded(suite, keeper, call):
     suite(conftest=f"import shelve, sqlite3\nkept = {call}", test_a="def test_0(): pass\ndef test_1(): pass")
     keeper.load()
     assert keeper.ready()["whole"]
-    assert " while it is loaded. If its tests can run side by side" in str(keeper.listing)
+    name = call.split("'")[1]
+    assert f"/{name} while it is loaded. If its tests can run side by side" in str(keeper.listing)
 
 
 SERIAL = """
