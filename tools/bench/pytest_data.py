@@ -71,6 +71,18 @@ def destroy():
     for path in pathlib.Path().glob("orders*"): path.unlink()
 """,
 }
+STORES |= {
+    "home-sqlite": STORES["sqlite"].replace('os.environ["SHOP_DATABASE"]', 'os.path.expanduser("~/.orders.db")'),
+    "home-folder": STORES["folder"].replace('Path("orders")', 'Path.home() / ".orders"'),
+    "other-ending": STORES["json"].replace("orders.json", "orders.state"),
+    "variable": STORES["json"].replace('"orders.json"', 'os.environ["SHOP_DATABASE"]'),
+    "program": """
+import functools, subprocess, sys
+def run(command): return int(subprocess.check_output([sys.executable, "-S", "main.py", command]))
+connect, count, add, empty, destroy = (functools.partial(run, each) for each in ("connect", "count", "add", "empty", "destroy"))
+""",
+}
+PROGRAM = STORES["json"] + "import sys\nprint(globals()[sys.argv[1]]() or 0)\n"
 FOR_ALL = """
 def keep(): pass
 def price(): return 1
@@ -86,6 +98,7 @@ def write(at: Path, store: str, chance: random.Random) -> str:
         (at / folder).mkdir(parents=True)
     (at / "pytest.ini").write_text("[pytest]\npythonpath = .\n")
     (at / "application/shop.py").write_text(STORES[store] + FOR_ALL)
+    (at / "main.py").write_text(PROGRAM)
     head = "import time, pytest\nfrom application import shop\n"
     (at / "tests/conftest.py").write_text(f"{head}@pytest.fixture(scope={scope!r})\ndef data(): {steps}\n")
     rows, wrong = 0, chance.choice((0, 0, 0.2))
@@ -111,12 +124,13 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
     store, slots = chance.choice(args.suites), chance.choice(SLOTS)
     habits = write(at, store, chance)
     env = common.without("PYTEST_", "PYTHON") | {"XDG_STATE_HOME": str(home / "state"), "SHOP_DATABASE": "orders.db"}
+    env["HOME"] = str(home)
     plain = measured.run([str(python), "-m", "pytest", f"--junitxml={report}"], at, env, home / "pytest.log", LIMIT_S)
     expected = results.of_junit(report)
     wrong = [] if expected else ["pytest has no results"]
     for name in ("first", "second"):
-        shutil.rmtree(at / "orders", ignore_errors=True)
-        for path in (report, *at.glob("orders*")):
+        for path in (report, *at.glob("orders*"), *home.glob(".orders*")):
+            shutil.rmtree(path, ignore_errors=True)
             path.unlink(missing_ok=True)
         argv = [args.muster, "run", f"--slots={slots}", "--python", str(python), f"--junit={report}"]
         ended = measured.run(argv, at, env, home / f"{name}.log", LIMIT_S)

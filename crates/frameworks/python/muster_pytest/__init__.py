@@ -101,9 +101,11 @@ run: tests may have changed either.
     data_order.py   ... and whether their data is as in pytest
     data_users.py   ... and which tests reset or need that data
     drivers.py      ... and the drivers that connect to them
-    sqlite_files.py ... and which files of SQLite count
+    data_paths.py   ... and which of their files count
     data_names.py   ... and in which other files and directories an application may keep its data
+    data_places.py  ... also under unusual names, or outside of the project
     data_files.py   ... and when a test uses those
+    data_programs.py  ... or starts a program that does
     servers.py      ... and which other servers
     clients.py      ... also those of browsers, gRPC and programs
     listeners.py    ... and who listens on a port

@@ -76,18 +76,24 @@ def of_grpc(call: Call) -> Connection | None:
     return made if made.database.host != "localhost" or listeners.sockets_on(made.database.port) else None
 
 
+def command_of(call: Call) -> list[str]:
+    """The words of a program that is about to start. Another iterable could be read only once."""
+    command = call.arguments[1]
+    if isinstance(command, (str, bytes)):
+        return [word.strip("\"'") for word in _decode(command).split()]
+    return list(map(_decode, [command] if isinstance(command, os.PathLike) else command if isinstance(command, (list, tuple)) else ()))
+
+
 def of_program(call: Call) -> Connection | None:
     """The server on this machine that its arguments name, as in `curl localhost:8000/orders`."""
-    command = call.arguments[1]
-    words = [command] if isinstance(command, (str, bytes, os.PathLike)) else command if isinstance(command, (list, tuple)) else ()
-    for port in map(int, LOCAL_ADDRESS.findall(" ".join(map(_decode, words)))):
+    for port in map(int, LOCAL_ADDRESS.findall(" ".join(command_of(call)))):
         made = None if port in servers.DATABASE_PORTS or servers.is_proxy(port) else server_at(f"//localhost:{port}", writes=True)
         if made and servers.frames_of_test() and listeners.sockets_on(port):
             return made
     return None
 
 
-def readers() -> dict[str, dict[str, Reader]]:
+def readers(data_of_program: Reader) -> dict[str, dict[str, Reader]]:
     """By module, as in `drivers`. Playwright would show a wrapper of its public methods as the source of each step."""
     browsers = Browsers()
     playwright: dict[str, Reader] = {"Transport.serialize_message": browsers.of_playwright}
@@ -97,5 +103,5 @@ def readers() -> dict[str, dict[str, Reader]]:
         "selenium.webdriver.remote.remote_connection": {"RemoteConnection.execute": browsers.of_selenium},
         "grpc": {"insecure_channel": of_grpc},
         "grpc.aio": {"insecure_channel": of_grpc},
-        "subprocess": {"Popen._execute_child": of_program},
+        "subprocess": {"Popen._execute_child": lambda call: of_program(call) or data_of_program(call)},
     }

@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import listeners, servers, sqlite_files
+from muster_pytest import data_paths, listeners, servers
 from muster_pytest.data_users import DataUsers, Reset
-from muster_pytest.drivers import FILE, SQLITE
+from muster_pytest.drivers import FILE, PROGRAM, SQLITE
 from muster_pytest.peers import LASTING_DATA
 
 if TYPE_CHECKING:
     import pytest
 
     from muster_pytest.drivers import Database
-
-# Names with a process id, a time or a random part have several digits.
-GENERATED = re.compile(r"[a-z].*\d.*\d|\d.*\d.*[a-z]", re.IGNORECASE)
 
 
 class DataOrder:
@@ -93,8 +89,8 @@ class DataOrder:
                 self.runner.hear()
 
     def is_alone(self) -> bool:
-        """Whether it has the data, and the other runners have ended."""
-        return self.is_shared and not self.runner.has_others
+        """Whether it has the data, and the other runners have ended. They may have deleted the data of a program unseen."""
+        return self.is_shared and not self.runner.has_others and all(each.kind != PROGRAM for each in list(self.taken))
 
     def would_spoil_check(self) -> bool:
         """Whether the last test had pytest's data, while its check would find that of later tests."""
@@ -104,21 +100,21 @@ class DataOrder:
     def may_have_used(self, database: Database) -> bool:
         """Only Python's sockets show whether a connection of an earlier test is still open."""
         if database.kind == SQLITE:
-            return sqlite_files.is_changed(database.host)
-        is_seen = database.kind == FILE or (database.kind == servers.OTHER and database.port in self.peers.known)
+            return data_paths.is_changed(database.host)
+        is_seen = database.kind in (FILE, PROGRAM) or (database.kind == servers.OTHER and database.port in self.peers.known)
         return not is_seen or database in self.of_test or database.port in self.peers.of_test
 
 
 def is_same_everywhere(database: Database) -> bool:
     """Whether other runners would probably get the same, and write to it."""
-    if database.kind == FILE:
+    if database.kind in (FILE, PROGRAM):
         return True
     name = database.host.rpartition("/")[2].partition(".")[0] if database.kind == SQLITE else database.name
-    if GENERATED.search(name):
+    if data_paths.GENERATED.search(name):
         return False
     if database.kind == SQLITE:
-        return sqlite_files.is_changed(database.host)
+        return data_paths.is_changed(database.host)
     if database.host.startswith("/"):
         # The socket of a server that this run has started is new.
-        return not sqlite_files.is_changed(database.host + f"/.s.PGSQL.{database.port}" * (database.kind == "PostgreSQL"))
+        return not data_paths.is_changed(database.host + f"/.s.PGSQL.{database.port}" * (database.kind == "PostgreSQL"))
     return servers.is_fixed(database.port) and not (database.host == "localhost" and listeners.is_new(database.port))

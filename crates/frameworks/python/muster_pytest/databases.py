@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from muster_pytest import gathering, limits, servers, sqlite_files
+from muster_pytest import data_paths, gathering, limits, servers
 from muster_pytest.data_files import DataFiles
 from muster_pytest.data_order import DataOrder, is_same_everywhere
 from muster_pytest.data_users import Reset
-from muster_pytest.drivers import FILE, SQLITE, Database
+from muster_pytest.drivers import FILE, PROGRAM, SQLITE, Database, by_name
 from muster_pytest.outcome import first_line
 from muster_pytest.peers import ANY_DATABASE, ANY_FILE, ANY_ON_DISK, DATABASES
 
@@ -54,7 +54,7 @@ class Databases:
         self.may_give_way = self.is_in_test = False
         self.allowed: set[Database] = set()
         self.order = DataOrder(runner)
-        self.files = DataFiles(self.plugin.drivers.project, self.connected)
+        self.files = DataFiles(self.plugin.drivers.places, self.connected, self.is_any_on_disk)
         self.refused: Database | None = None
         self.refusals = 0
         self.in_aware_setup = False
@@ -74,8 +74,12 @@ class Databases:
         """Call after each part of a test. That may have imported the application, or another runner may have a file by now."""
         if self.files.is_in_test:
             self.files.read_new_modules()
-            if ANY_ON_DISK not in self.ports.peers.known and self.ports.peers.count(self.ports.descriptor, ANY_ON_DISK):
+            if not self.files.has_hook and ANY_ON_DISK not in self.ports.peers.known and self.is_any_on_disk():
                 self.files.watch()
+
+    def is_any_on_disk(self) -> bool:
+        """Whether some runner has taken a database in files."""
+        return self.ports.peers.count(self.ports.descriptor, ANY_ON_DISK) > 0
 
     def before_teardown(self) -> None:
         """A teardown is never interrupted."""
@@ -167,17 +171,21 @@ class Databases:
                 if not is_first and is_same_everywhere(database):
                     return False
         try:
+            if database.kind in (SQLITE, FILE) and by_name(database.host) not in self.allowed:
+                # Keeps out the programs of other runners, but not their files of the same name.
+                _lock(self.ports.descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB, 1, FIRST_LOCK + number_of(by_name(database.host)))
             _lock(self.ports.descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, FIRST_LOCK + number_of(database))
         except OSError as error:
             # If a test has closed the descriptor, nobody knows.
             return not isinstance(error, (BlockingIOError, PermissionError))
         self.ports.peers.mark(self.ports.descriptor, ANY_DATABASE)
-        if database.kind in (SQLITE, FILE):
+        if database.kind in (SQLITE, FILE, PROGRAM):
             self.ports.peers.mark(self.ports.descriptor, ANY_ON_DISK)
         if database.kind == FILE:
             self.ports.peers.mark(self.ports.descriptor, ANY_FILE)
         if is_first:
-            self.order.add(database, is_common, by_fixture=not (self.is_in_test and self.runner.reports))
+            # Before the first program starts, muster does not see what fixtures do with its files.
+            self.order.add(database, is_common, by_fixture=database.kind == PROGRAM or not (self.is_in_test and self.runner.reports))
         return True
 
     def may_begin_data(self, database: Database) -> bool:
@@ -233,7 +241,7 @@ def number_of(database: Database) -> int:
 
 def may_be_written(database: Database) -> bool:
     """Only a file shows that."""
-    return database.kind != SQLITE or wait_until(lambda: sqlite_files.is_changed(database.host), limits.DATABASE_WAIT_MS)
+    return database.kind != SQLITE or wait_until(lambda: data_paths.is_changed(database.host), limits.DATABASE_WAIT_MS)
 
 
 def wait_until(condition: Callable[[], bool], most_ms: int) -> bool:

@@ -9,17 +9,21 @@ import sys
 from importlib.machinery import ExtensionFileLoader, SourceFileLoader
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from muster_pytest import sqlite_files
+from muster_pytest import data_paths
+from muster_pytest.data_names import DataNames
+from muster_pytest.data_places import DataPlaces
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
     from importlib.machinery import ModuleSpec
     from types import ModuleType
 
-    Reader = Callable[["Call"], "Connection | None"]
+    Reader = Callable[["Call"], "Connection | list[Connection] | None"]
 
 LOOPBACK = frozenset(("", "127.0.0.1", "::1"))
 SQLITE, FILE = "SQLite", "the data"
+# A file that a program of the project uses. Only its name is known.
+PROGRAM = "a program's data"
 # Questions to a driver of ODBC.
 SQL_SERVER_NAME, SQL_DATABASE_NAME = 13, 16
 
@@ -36,6 +40,11 @@ class Database(NamedTuple):
         if not place:
             return self.kind
         return f"the {self.kind} database {self.name} at {place}" if self.name else f"{self.kind} at {place}"
+
+
+def by_name(path: str) -> Database:
+    """The file as a program would have it."""
+    return Database(PROGRAM, path.rpartition("/")[2], 0, "")
 
 
 class Call(NamedTuple):
@@ -113,14 +122,21 @@ def of_pymongo(call: Call) -> Connection:
 
 
 def of_sqlite(call: Call) -> Connection:
-    path = sqlite_files.path_of(call.named.get("database", call.first), call.named.get("uri", False))
+    path = data_paths.path_of(call.named.get("database", call.first), call.named.get("uri", False))
     return Connection(Database(SQLITE, path, 0, ""), bool)
 
 
+def of_duckdb(call: Call) -> Connection:
+    name = os.fsdecode(call.named.get("database", call.first))
+    # A colon begins the name of a database in memory, or follows that of a service.
+    path = "" if ":" in name else data_paths.shelf_of(data_paths.absolute(name))
+    return Connection(Database(FILE, path, 0, ""), bool, only_if_taken=call.named.get("read_only", True in call.arguments[1:2]))
+
+
 def of_dbm(call: Call) -> Connection:
-    path = sqlite_files.path_of(call.named.get("file", call.first), is_uri=False)
+    path = data_paths.path_of(call.named.get("file", call.first), is_uri=False)
     flag = call.named.get("flag", call.arguments[1] if len(call.arguments) > 1 else "r")
-    return Connection(Database(FILE, sqlite_files.shelf_of(path), 0, ""), bool, only_if_taken=flag.startswith("r"))
+    return Connection(Database(FILE, data_paths.shelf_of(path), 0, ""), bool, only_if_taken=flag.startswith("r"))
 
 
 def of_serial(call: Call) -> Connection | None:
@@ -149,11 +165,12 @@ DRIVERS: dict[str, dict[str, Reader]] = {
     "pymongo.synchronous.topology": MONGO,
     "pymongo.asynchronous.topology": MONGO,
     "sqlite3.dbapi2": {"connect": of_sqlite},
+    "duckdb": {"connect": of_duckdb},
     "dbm": {"open": of_dbm},
     "serial.serialposix": {"Serial.open": of_serial},
 }
 # These are read before their call, which may reset a device, or make an empty file that another runner takes for a database.
-BEFORE = (of_serial, of_sqlite, of_dbm)
+BEFORE = (of_serial, of_sqlite, of_duckdb, of_dbm)
 
 
 class Unbound:
@@ -176,12 +193,16 @@ class Drivers:
 
     def __init__(self) -> None:
         self.readers = DRIVERS
-        self.project = ""
+        self.places = DataPlaces(DataNames())
         # The first one that was used before there was a listener.
         self.loaded_with: Database | None = None
         self.listener: Callable[[Connection], None] | None = None
-        # Gets the name of every module that is looked for.
-        self.on_import: Callable[[str], None] | None = None
+        # Gets the name of every module that is looked for, and the directories in which it may be.
+        self.on_import: Callable[[str, Iterable[object]], None] | None = None
+
+    @property
+    def project(self) -> str:
+        return self.places.names.project
 
     def watch(self, clients: dict[str, dict[str, Reader]]) -> None:
         self.readers = DRIVERS | clients
@@ -191,7 +212,7 @@ class Drivers:
 
     def find_spec(self, name: str, path: Any = None, target: ModuleType | None = None) -> ModuleSpec | None:
         if self.on_import is not None:
-            self.on_import(name)
+            self.on_import(name, path or sys.path or ())
         if name not in self.readers or self not in sys.meta_path:
             return None
         later = (finder for finder in sys.meta_path[sys.meta_path.index(self) + 1 :] if hasattr(finder, "find_spec"))
@@ -233,10 +254,15 @@ class Drivers:
             made = read(Call(arguments, named, result))
         except Exception:  # noqa: BLE001 - a mock stands for the connection, or the driver has changed.
             return result
-        if made is None or (made.database.kind in (SQLITE, FILE) and not sqlite_files.has_fixed_name(made.database.host, self.project)):
-            return result
-        if self.listener is not None:
-            self.listener(made)
-        elif self.loaded_with is None and not made.only_if_taken:
-            self.loaded_with = made.database
+        for each in made if isinstance(made, list) else filter(None, [made]):
+            if each.database.kind in (SQLITE, FILE) and not self.is_fixed(each.database.host):
+                continue
+            if self.listener is not None:
+                self.listener(each)
+            elif self.loaded_with is None and not each.only_if_taken:
+                self.loaded_with = each.database
         return result
+
+    def is_fixed(self, path: str) -> bool:
+        """Whether a database on disk is the same for all runners. A shelf's path lacks its ending."""
+        return data_paths.has_fixed_name(path, self.project) or self.places.is_named(path) or self.places.is_named(f"{path}.db")

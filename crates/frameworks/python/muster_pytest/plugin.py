@@ -13,6 +13,7 @@ from muster_pytest import garbage, imported, loops, measure, old_folders, option
 from muster_pytest import artifacts, bottlenecks, clients, contacts, early, guards, junit, rewriting, scheduler, skips, snapshots, timing
 from muster_pytest import usage
 from muster_pytest.ahead import Helpers
+from muster_pytest.data_programs import DataPrograms
 from muster_pytest.drivers import Drivers
 from muster_pytest.finalizers import Finalizers
 from muster_pytest.listing import Listener, Listing
@@ -45,7 +46,7 @@ class Plugin:
         self.finalizers = Finalizers()
         if not context.one_slot:
             self.rewritten.start()
-            self.drivers.watch(clients.readers())
+            self.drivers.watch(clients.readers(DataPrograms(self.drivers.places.names).used_by))
             shortcuts.install_for_loading()
         self.loops = loops.Loops(self.loading)
         self.around = loops.Around(self.loops, self.list_and_serve)
@@ -87,7 +88,7 @@ class Plugin:
         known = early_config.known_args_namespace
         options.neutralise_distribution(early_config, known, self.wishes)
         self.twins.follow_options(early_config)
-        self.drivers.project = str(early_config.rootpath)
+        self.drivers.places.names.project = str(early_config.rootpath)
         if self.context.role == "collect":
             known.no_cov = True
         elif self.context.role == "runner":
@@ -295,7 +296,7 @@ class Plugin:
             gone()
         if self.runner is not None:
             again.watch(session.config, self.runner)
-            self.drivers.on_import = self.runner.setups.note_import
+            self.drivers.on_import = self.note_import
             self.runner.serve()
             failures = min(session.testsfailed, self.runner.failed_reports)
             if session.testsfailed > failures:
@@ -307,6 +308,10 @@ class Plugin:
                 self.template.end_whole(self.runner, failures)
         garbage.spare_collections(ran_tests=self.runner is not None, exact=exact)
         return True
+
+    def note_import(self, name: str, folders: list[object]) -> None:
+        self.runner.setups.note_import(name)
+        self.runner.databases.files.note_import(name, folders)
 
     def reason_for_one_process(self, session: pytest.Session) -> str:
         wants_workers = bool(self.wishes.processes)

@@ -24,7 +24,6 @@ from muster_pytest import (
     rewriting,
     scratch,
     snapshots,
-    sqlite_files,
     stores,
     tracers,
     unaware,
@@ -183,8 +182,8 @@ def kept_data(muster: Any) -> drivers.Database | None:
     database: drivers.Database | None = muster.drivers.loaded_with
     if database and database.kind == drivers.FILE:
         return database
-    paths = (path for path in muster.watch.opened.updated() if sqlite_files.has_fixed_name(path, muster.drivers.project))
-    return next((drivers.Database(drivers.FILE, path, 0, "") for path in paths if data_names.is_for_data(path)), None)
+    paths = filter(data_names.is_for_data, muster.watch.opened.updated())
+    return next((drivers.Database(drivers.FILE, path, 0, "") for path in paths if muster.drivers.is_fixed(path)), None)
 
 
 def of_database(muster: Any, database: drivers.Database | None, wants_workers: bool) -> str:

@@ -1,15 +1,20 @@
-"""Which files of SQLite tests may share. Most are temporary, belong to a tool, or are only read."""
+"""The paths of databases on disk, and which of them tests may share. Most are temporary, belong to a tool, or are only read."""
 
 from __future__ import annotations
 
 import os
+import re
 import time
+from pathlib import PurePath
+from stat import S_ISREG
 from urllib.parse import unquote
 
 # Tests may replace these.
-_stat, _cwd, _normal = os.stat, os.getcwd, os.path.normpath
+_stat, _cwd, _normal, _Path = os.stat, os.getcwd, os.path.normpath, PurePath
 BEGAN_NS = time.time_ns()
 TEMPORARY = os.environ.get("TMPDIR", "/tmp").rstrip(os.sep)
+# Names with a process id, a time or a random part have several digits.
+GENERATED = re.compile(r"[a-z].*\d.*\d|\d.*\d.*[a-z]", re.IGNORECASE)
 # Each kind of dbm adds its own endings to the name of a shelf.
 SHELF_ENDINGS = (".db", ".dat", ".dir", ".pag", ".bak")
 
@@ -21,6 +26,14 @@ def path_of(database: str | bytes | os.PathLike[str], is_uri: bool) -> str:
         name, _, options = name.removeprefix("file:").partition("?")
         name = unquote(name.removeprefix("//")) if {"mode=ro", "mode=memory", "immutable=1"}.isdisjoint(options.split("&")) else ""
     return "" if name in ("", ":memory:") else _normal(name if name.startswith(os.sep) else _cwd() + os.sep + name)
+
+
+def absolute(path: object) -> str:
+    """Empty for a descriptor, and if the test has deleted its working directory."""
+    try:
+        return path_of(path, is_uri=False) if isinstance(path, (str, _Path)) else ""
+    except OSError:
+        return ""
 
 
 def has_fixed_name(path: str, project: str) -> bool:
@@ -51,6 +64,13 @@ def shelf_of(path: str) -> str:
 def has_data(path: str) -> bool:
     """Whether it exists, or a shelf of that name does."""
     return exists(path) or any(exists(path + first + second) for first in ("", ".db", ".dat") for second in SHELF_ENDINGS)
+
+
+def is_file(path: str) -> bool:
+    try:
+        return S_ISREG(_stat(path).st_mode)
+    except OSError:
+        return False
 
 
 def exists(path: str) -> bool:
