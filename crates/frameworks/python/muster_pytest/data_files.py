@@ -12,7 +12,7 @@ import sys
 from stat import S_ISDIR
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import data_paths
+from muster_pytest import data_paths, limits
 from muster_pytest.data_names import LOG, entries
 from muster_pytest.data_places import DataPlaces, root_of
 from muster_pytest.drivers import FILE, SQLITE, Connection, Database, Unbound, by_name
@@ -60,6 +60,8 @@ class DataFiles:
         self.events = OF_FILES | OF_FOLDERS | OF_TEMPFILE
         # Those that a test has looked for, and none has changed since.
         self.awaited: set[Database] = set()
+        # The paths from `places` that a test has changed.
+        self.changed: set[str] = set()
         # Between tests, muster reads files itself.
         self.is_in_test = False
 
@@ -139,10 +141,11 @@ class DataFiles:
             elif not is_log and self.awaits_data(place):
                 self.awaited.add(database)
             self.listener(Connection(database, bool, only_if_taken=not (changes or database in self.awaited)))
-        elif self.are_used and (changes or is_any_taken):
-            place = self.places.around(path, is_folder)
-            if place and (changes or event != "open" or data_paths.is_changed(path)):
-                self.listener(Connection(Database(FILE, place, 0, ""), bool, only_if_taken=not changes))
+        elif self.are_used and (changes or is_any_taken) and (place := self.places.around(path, is_folder)):
+            if changes and len(self.changed) < limits.DATA_PLACES_MAX:
+                self.changed.add(place)
+            if changes or event != "open" or data_paths.is_changed(path):
+                self.listener(Connection(Database(FILE, place, 0, ""), bool, only_if_taken=not (changes and place in self.changed)))
 
     def guard(self, event: str, path: str) -> None:
         """Keeps the test away from a file that another runner has, although this one does not know it as data."""

@@ -115,7 +115,8 @@ class DataNames:
 
     def read_module(self, name: str, path: str) -> None:
         if self.is_of_project(path) and path not in self.paths and not (OF_TESTS.search(name) or self.is_too_large()):
-            with contextlib.suppress(OSError, ValueError), _FileIO(path) as file:
+            # The hook of `data_files` ignores paths of bytes.
+            with contextlib.suppress(OSError, ValueError), _FileIO(_encode(path)) as file:
                 self.paths.add(path)
                 self.read(path, file.read(limits.DATA_SOURCE_BYTES_MAX - len(self.source)))
 
@@ -139,6 +140,9 @@ class DataNames:
             if stem := STEM.search(source, max(0, ending.start() - STEM_BYTES_MAX), ending.start()):
                 self.files.add((stem[1] + ending[0]).decode())
 
+    def is_small(self) -> bool:
+        return len(self.source) < limits.SMALL_SOURCE_BYTES_MAX
+
     def is_too_large(self) -> bool:
         return len(self.source) >= limits.DATA_SOURCE_BYTES_MAX
 
@@ -159,6 +163,8 @@ class DataNames:
 
     def is_wanted_by_store(self, path: str) -> bool:
         """Whether the caller is a module that may save this file later."""
+        if not (self.is_small() and NOT_FOR_DATA.isdisjoint(path.removeprefix(self.project).split("/"))):
+            return False
         return self.caller() in self.stores and not OPTIONAL.search(path.rpartition("/")[2])
 
     def data_folder(self, folder: str) -> str:

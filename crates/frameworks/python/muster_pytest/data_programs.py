@@ -40,7 +40,7 @@ def read(path: str) -> bytes:
     with contextlib.suppress(OSError, ValueError):
         if data_paths.is_file(path):
             with _FileIO(path) as file:
-                return file.read(limits.PROGRAM_SOURCE_BYTES_MAX)
+                return file.read(limits.SMALL_SOURCE_BYTES_MAX)
     return b""
 
 
@@ -119,7 +119,7 @@ class DataPrograms:
                 continue
             if data_places.root_of(path.removesuffix(".py"), self.names.project) == self.names.project:
                 text += source
-                if len(text) >= limits.PROGRAM_SOURCE_BYTES_MAX:
+                if len(text) >= limits.SMALL_SOURCE_BYTES_MAX:
                     return None
                 keeps_data = keeps_data or data_names.reads_what_it_writes(source) or any(sign in source for sign in OPENS_DATABASE)
             new = set(filter(self.names.is_of_project, imported_by(path, source, folders))) - seen

@@ -94,7 +94,10 @@ class Databases:
             self.allowed.remove(database)
             self.order.remove(database)
             with contextlib.suppress(OSError):
-                _lock(self.ports.descriptor, fcntl.LOCK_UN, 1, FIRST_LOCK + number_of(database))
+                self.set_lock(database, fcntl.LOCK_UN)
+        if ANY_FILE in self.ports.peers.known and all(each.kind != FILE for each in list(self.allowed)):
+            self.ports.peers.known.remove(ANY_FILE)
+            self.ports.peers.unmark(self.ports.descriptor, ANY_FILE)
         if self.files.are_used and self.may_give_way and self.refused is None and self.may_have_missed_file():
             self.refused = Database("the files of the application", "", 0, "")
         self.runner.gave_way |= self.refused is not None and self.may_give_way
@@ -105,9 +108,12 @@ class Databases:
         is_new = runner.item is self.order.item and runner.checks.sequence.only_worker and not runner.checks.has_failed_before
         if not is_new or ANY_FILE in peers.known or not any(report.failed for report in runner.reports):
             return False
+        rows = [ANY_FILE] if self.files.names.is_small() else [row_of(each) for each in list(self.order.of_test) if each.kind == FILE]
+        if not rows:
+            return False
 
         def is_taken() -> bool:
-            return peers.count(self.ports.descriptor, ANY_FILE) > 0
+            return any(peers.count(self.ports.descriptor, row) for row in rows if row not in peers.known)
 
         # Only at the start, so that failures in other suites cost no time.
         left_ms = limits.DATABASE_WAIT_MS - int((_clock(time.CLOCK_MONOTONIC) - self.began) * 1000)
@@ -142,7 +148,7 @@ class Databases:
         if self.in_aware_setup and database.kind == servers.OTHER:
             # It may only wait until the server of its database is up.
             return
-        row = DATABASES[number_of(database) % len(DATABASES)]
+        row = row_of(database)
         if made.only_if_taken and not self.ports.peers.count(self.ports.descriptor, row):
             return
         is_free = not self.is_exclusive or self.take(database)
@@ -171,10 +177,7 @@ class Databases:
                 if not is_first and is_same_everywhere(database):
                     return False
         try:
-            if database.kind in (SQLITE, FILE) and by_name(database.host) not in self.allowed:
-                # Keeps out the programs of other runners, but not their files of the same name.
-                _lock(self.ports.descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB, 1, FIRST_LOCK + number_of(by_name(database.host)))
-            _lock(self.ports.descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, FIRST_LOCK + number_of(database))
+            self.lock(database)
         except OSError as error:
             # If a test has closed the descriptor, nobody knows.
             return not isinstance(error, (BlockingIOError, PermissionError))
@@ -187,6 +190,19 @@ class Databases:
             # Before the first program starts, muster does not see what fixtures do with its files.
             self.order.add(database, is_common, by_fixture=database.kind == PROGRAM or not (self.is_in_test and self.runner.reports))
         return True
+
+    def lock(self, database: Database) -> None:
+        self.set_lock(database, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        if database.kind in (SQLITE, FILE) and by_name(database.host) not in self.allowed:
+            try:
+                # Keeps out the programs of other runners, but not their files of the same name.
+                self.set_lock(by_name(database.host), fcntl.LOCK_SH | fcntl.LOCK_NB)
+            except OSError:
+                self.set_lock(database, fcntl.LOCK_UN)
+                raise
+
+    def set_lock(self, database: Database, operation: int) -> None:
+        _lock(self.ports.descriptor, operation, 1, FIRST_LOCK + number_of(database))
 
     def may_begin_data(self, database: Database) -> bool:
         """Whether later tests may build on this one's data. If another runner has a database too, each probably has its own."""
@@ -237,6 +253,10 @@ class Databases:
 
 def number_of(database: Database) -> int:
     return zlib.crc32(ascii(tuple(database)).encode())
+
+
+def row_of(database: Database) -> int:
+    return DATABASES[number_of(database) % len(DATABASES)]
 
 
 def may_be_written(database: Database) -> bool:

@@ -86,8 +86,10 @@ DATABASE_TURN_MS = 20
 DATABASE_REFUSED_S = 2.0
 # Larger applications are not searched for the names of their data files. They rarely keep their data in one.
 DATA_SOURCE_BYTES_MAX = 1 << 20
-# The same for a program that a test starts. Larger ones are mostly tools, whose tests gain much from several slots.
-PROGRAM_SOURCE_BYTES_MAX = 1 << 17
+# Larger ones are mostly tools, which look for many files that they never write. Only a change that muster sees takes their data.
+SMALL_SOURCE_BYTES_MAX = 1 << 17
+# A runner takes so many files and directories by weak signs. More are probably output, and it looks at each after every test.
+DATA_PLACES_MAX = 100
 # Files below so many directories are not taken for its data.
 DATA_DEPTH_MAX = 32
 # If one of so many first tests needs a session fixture: how long other runners wait for it to begin, and how far it may get ahead.

@@ -85,6 +85,7 @@ def add(path):
     shop.add()
 def test_add(): add("tests/test_cart.json")
 def test_remove(): os.remove("tests/test_cart.json")
+def test_many(): [add(f"{'a' * size}.json") for size in range(1, 101)], test_add()
 def test_dated(): add("cart-2020.json")
 def test_random(monkeypatch):
     import shop
@@ -95,11 +96,50 @@ def test_random(monkeypatch):
 
 @pytest.mark.parametrize(
     ("names", "second"),
-    [(("add", "add"), "elsewhere"), (("add", "remove"), "elsewhere"), (("dated", "dated"), "passed"), (("random", "random"), "passed")],
+    [(("add", second), "elsewhere") for second in ("add", "remove")]
+    + [(names, "passed") for names in (("dated", "dated"), ("random", "random"), ("many", "add"))],
 )
 def test_file_that_only_tests_name(suite, keeper, names, second):
     """These tests also import the application themselves."""
     suite(shop=SHOP.format(path="") + FILE, test_a=CHOSEN)
     keeper.load()
     outcomes = [keeper.fork(slot, 2).run(f"test_a.py::test_{name}", others=True)[0]["outcome"] for slot, name in enumerate(names)]
+    assert outcomes == ["passed", second]
+
+
+TOOL = """
+import os, pathlib
+def settings(folder="."): return os.path.exists(f"{folder}/tool.json") or os.listdir()
+def save(): pathlib.Path("state.json").write_text("[]")
+def plugin():
+    try: __import__("missing")
+    except ImportError: pass
+"""
+OF_TOOL = """
+import os, tool
+def test_looks(): tool.settings()
+def test_looks_at_sample(): tool.settings("tests/sample")
+def test_plugin(): tool.plugin()
+def test_saves(): tool.save()
+def test_tidies(): tool.save(), os.remove("state.json")
+def test_fails(): assert False
+"""
+LARGE = 1 << 17
+
+
+@pytest.mark.parametrize(
+    ("size", "names", "second"),
+    [
+        (LARGE, ("looks", "looks"), "passed"),
+        (LARGE, ("saves", "fails"), "failed"),
+        (LARGE, ("saves", "saves"), "elsewhere"),
+        (0, ("looks_at_sample", "looks_at_sample"), "passed"),
+        (0, ("plugin", "plugin"), "passed"),
+        (0, ("tidies", "fails"), "failed"),
+    ],
+)
+def test_tool_loses_a_slot_only_for_shared_data(suite, keeper, size, names, second):
+    suite(tool=TOOL + "#" * size, test_a=OF_TOOL)
+    keeper.load(env={"MUSTER_ONLY_WORKER": "1"} if "fails" in names else {})
+    outcomes = [keeper.fork(slot, 2).run(f"test_a.py::test_{name}", others=True, leads=True)[0]["outcome"] for slot, name in enumerate(names)]
     assert outcomes == ["passed", second]

@@ -42,13 +42,17 @@ def test_own_name(monkeypatch): monkeypatch.setenv("TODO", "other.json"), python
 """
 
 
-def outcomes(suite, keeper, *names, arguments=()):
+def load(suite, keeper, *arguments):
     root = suite(test_a=TESTS)
     for name, text in FILES.items():
         (root / name).parent.mkdir(exist_ok=True)
         (root / name).write_text(text)
     (root / "bin/todo").chmod(0o755)
     keeper.load(*arguments)
+
+
+def outcomes(suite, keeper, *names, arguments=()):
+    load(suite, keeper, *arguments)
     return [keeper.fork(slot, 2).run(f"test_a.py::test_{name}", others=True)[0]["outcome"] for slot, name in enumerate(names)]
 
 
@@ -71,6 +75,13 @@ def test_second_runner_goes_on(suite, keeper, second):
 
 def test_file_that_an_option_or_a_variable_names(suite, keeper):
     assert outcomes(suite, keeper, "option", "own_name") == ["passed", "elsewhere"]
+
+
+def test_refused_runner_keeps_no_lock(suite, keeper):
+    load(suite, keeper)
+    first, second = keeper.fork(0, 2), keeper.fork(1, 2)
+    steps = [(first, "imports"), (second, "imports"), (first, "script")]
+    assert [runner.run(f"test_a.py::test_{name}", others=True)[0]["outcome"] for runner, name in steps] == ["passed", "elsewhere", "passed"]
 
 
 def test_program_that_only_writes_output(suite, keeper):
