@@ -134,8 +134,9 @@ impl Agent {
                 self.not_started(now_ms, token);
                 continue;
             }
+            let waits = given.stage == Stage::Waiting || given.postponed;
             // A lease that is asked back after its attempt was cancelled stays cancelled.
-            let asks_in_vain = !revoke.kill_running && (given.stage != Stage::Waiting || given.stopped_as.is_some());
+            let asks_in_vain = !revoke.kill_running && (!waits || given.stopped_as.is_some());
             if given.stage == Stage::Ended || asks_in_vain {
                 continue;
             }
