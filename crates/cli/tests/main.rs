@@ -26,6 +26,7 @@ mod pytest;
 mod pytest_amounts;
 mod pytest_cluster;
 mod pytest_crashes;
+mod pytest_exit;
 mod pytest_fixtures;
 mod pytest_hooks;
 mod pytest_junit;

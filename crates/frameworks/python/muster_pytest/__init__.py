@@ -78,6 +78,7 @@ run: tests may have changed either.
     inputs.py       ... because a later test has changed a file
     tree.py         ... and the files that are searched for that
     teardowns.py    ... and teardowns of fixtures whose tests were divided
+    stops.py        ... and tests that stop their session
     skips.py        which skips are checked
     gaps.py         ... and which after a kill
     repeater.py     runs the earlier tests for a check

@@ -20,6 +20,7 @@ from muster_pytest.ports import Ports
 from muster_pytest.repeater import Repeater
 from muster_pytest.setups import Setups
 from muster_pytest.shown import Shown
+from muster_pytest.stops import Stops
 from muster_pytest.teardowns import DOUBT, Teardowns
 from muster_pytest.unrestored import Unrestored
 
@@ -87,7 +88,7 @@ class Runner:
         self.pools = pools.Share(context)
         self.unrestored, self.screenshots = Unrestored(), Screenshots()
         self.has_siblings = context.slots > 1
-        self.repeater, self.teardowns = Repeater(self), Teardowns(self)
+        self.repeater, self.teardowns, self.stops = Repeater(self), Teardowns(self), Stops(self)
         self.words = self.captured = self.allure = self.shown = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
@@ -216,13 +217,14 @@ class Runner:
         if self.has_siblings and self.context.directory:
             self.ports.start(self.config, self.context.directory, entry.get("timeout_ms", 0))
             self.pools.before_test(entry)
-        self.has_others, self.gave_way, self.databases.order.leads = bool(entry.get("others")), False, bool(entry.get("leads"))
+        self.has_others, self.databases.order.leads = bool(entry.get("others")), bool(entry.get("leads"))
+        self.gave_way = test is not None and not self.stops.accept(entry)
         is_check = entry.get("in_order") and test is not None
         spared = is_check and (self.teardowns.check(entry) or self.checks.spared(entry))
         if is_check and not spared:
             self.run_before(entry, test)
             spared = self.teardowns.failed_setup(entry)
-        if is_check or (test is not None and self.repeater.run_group_before(entry, test)):
+        if is_check or (test is not None and not self.gave_way and self.repeater.run_group_before(entry, test)):
             self.used = usage.now()
         self.token = entry["token"]
         self.connection.queue({"type": "start", "token": self.token})
@@ -299,7 +301,7 @@ class Runner:
             return {"outcome": "elsewhere"}, ""
         if instead := self.checks.instead(entry):
             return instead | (DOUBT if self.teardowns.waiting(entry)[1] else {}), ""
-        note, has_exited, self.teardowns.failed = "", False, set()
+        note, has_exited, exits_well, self.teardowns.failed = "", False, False, set()
         if self.checks.sequence.has_torn_down and not self.session._setupstate.stack:
             self.checks.sequence.note_no_fixtures(entry["item"])
         self.checks.note_start(entry, self.setups.seconds)
@@ -312,9 +314,7 @@ class Runner:
         except self.endings as ending:
             note = self.cut_short(item, ending)
             if isinstance(ending, pytest.exit.Exception) and not self.gave_way:
-                has_exited, self.session.shouldstop = True, note
-                if ending.returncode == 0:
-                    self.journal.keep_good_exit()
+                has_exited, exits_well, self.session.shouldstop = True, ending.returncode == 0, note
         if self.undecided:
             self.tear_down_late(item)
         self.reports = self.checks.reports_that_count(item, self.reports)
@@ -324,11 +324,15 @@ class Runner:
         collided = elsewhere.may_have_collided(self.reports) and has_company
         self.checks.is_timed = timing.is_noted(self.reports) and has_company and not self.checks.had_data
         has_contact = contacts.is_noted(self.reports) and has_company and not self.checks.had_data
+        if (self.session.shouldstop or self.session.shouldfail) and (has_exited or result["outcome"] == "failed"):
+            self.gave_way = self.gave_way or self.stops.postpone(entry, item, note, _monotonic() - began)
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
             self.checks.sequence.board.refused[self.checks.sequence.last] = 1
             self.screenshots.discard()
             self.leave()
             return {**result, "outcome": "elsewhere"}, ""
+        if exits_well:
+            self.journal.keep_good_exit()
         if result["outcome"] == "failed":
             collided = collided or self.ports.may_have_collided() or any(copy.may_disturb(item) for copy in self.copies)
             collided = collided or self.pools.was_limited

@@ -21,14 +21,16 @@ TEST_BYTES = 13
 RUNNING = -1.0
 # Flags of a failure that waits for its check. Only a busy machine is in doubt; the tests before it were the right ones; it is a skip.
 DOUBTED, ONLY_TIMED, IN_ORDER, SKIPPED = 1, 2, 4, 8
+# It has stopped its session.
+STOPPED = 16
 
 
 class Scoreboard:
     def __init__(self, count: int) -> None:
-        self.count = count
+        self.count, self.size = count, TEST_BYTES * count + 2
         # From this position on, the earlier tests are too many or too slow to repeat.
         self.slow_from = limits.EARLIER_TESTS_MAX + 1
-        self.divide(memoryview(bytearray(TEST_BYTES * count)))
+        self.divide(memoryview(bytearray(self.size)))
 
     def divide(self, memory: memoryview) -> None:
         """Each column has a value for each position in the listing. Flags share no byte, because several processes write them."""
@@ -42,17 +44,19 @@ class Scoreboard:
         # Its failure waits for a check. A keeper that is killed forgets this.
         self.doubted = memory[11 * count : 12 * count]
         # A runner has handed it to another one.
-        self.refused = memory[12 * count :]
+        self.refused = memory[12 * count : 13 * count]
+        # Two flags for the run: a test has stopped its session out of order; a stop has counted.
+        self.has_stops, self.is_stopped = memory[-2:-1], memory[-1:]
 
     def share(self, directory: str) -> int:
         """Returns the descriptor that stays open."""
         with open(os.path.join(directory, "durations"), "a+b") as file:
             # Otherwise a full disk would kill this process when it notes a duration.
-            os.posix_fallocate(file.fileno(), 0, TEST_BYTES * self.count)
+            os.posix_fallocate(file.fileno(), 0, self.size)
             # mmap takes the same free number, and does not tell it.
             descriptor = os.dup(file.fileno())
             os.close(descriptor)
-            self.divide(memoryview(mmap.mmap(file.fileno(), TEST_BYTES * self.count)))
+            self.divide(memoryview(mmap.mmap(file.fileno(), self.size)))
         return descriptor
 
     def note(self, position: int, seconds: float) -> None:
