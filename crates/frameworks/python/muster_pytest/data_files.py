@@ -141,7 +141,7 @@ class DataFiles:
             elif not is_log and self.awaits_data(place):
                 self.awaited.add(database)
             self.listener(Connection(database, bool, only_if_taken=not (changes or database in self.awaited)))
-        elif self.are_used and (changes or is_any_taken) and (place := self.places.around(path, is_folder)):
+        elif self.are_used and self.is_in_test and (changes or is_any_taken) and (place := self.places.around(path, is_folder)):
             if changes and len(self.changed) < limits.DATA_PLACES_MAX:
                 self.changed.add(place)
             if changes or event != "open" or data_paths.is_changed(path):

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 _environ = os.environ
 # Parts of paths that belong to a tool or to one process, and files that no test builds on.
 NOT_DATA = re.compile(
-    r"cache|-packages/|/popen-gw|/pytest-of-|/tmp\w{8}|/\.(git|hg|hypothesis|muster|venv|[nt]ox)(/|$)|/\.(coverage|testmon)"
-    r"|/logs?(/|$)|\.log\b|\.(pyc?|so|lock|pid|tmp)$"
+    r"cache|-packages/|/popen-gw|/pytest-of-|/tmp\w{8}|/\.(git|hg|hypothesis|venv|[nt]ox)(/|$)|/\.(coverage|testmon)"
+    r"|/(logs?|\.?muster)(/|$)|\.log\b|\.(pyc?|so|lock|pid|tmp)$"
 )
 # Libraries such as platformdirs add these, and each holds the data of many applications.
 COMMON = frozenset((".config", ".local", "share", "state"))

@@ -62,6 +62,7 @@ def test_second_runner_gives_way(outcomes, store, path):
         ("file", "'shop.log'", "add"),
         ("output", "'index.html'", "add"),
         ("folder", "HOME / '.cache/shop'", "add"),
+        ("folder", "HOME / '.local/state/muster'", "add"),
         ("sqlite", "HOME / '.cache/shop.db'", "add"),
         ("sqlite", "HOME / TABLE.upper() / 'history.db'", "add"),
     ],
