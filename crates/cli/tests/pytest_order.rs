@@ -278,12 +278,13 @@ def test_second(number):
 }
 
 /// The first test is in pytest's order, and fails only in an assertion. The others overwrite its file until it has failed.
+/// Bytes hide that file from muster, which would give it to one slot.
 #[test]
 fn overwritten_file_is_a_collision() {
     let store = "\
 import os, time
-def put(text): open('value', 'w').write(text)
-def get(): return open('value').read()
+def put(text): open(b'value', 'w').write(text)
+def get(): return open(b'value').read()
 def until(holds):
     while not holds(): time.sleep(0.01)
 ";
