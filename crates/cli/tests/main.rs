@@ -28,6 +28,7 @@ mod pytest_cluster;
 mod pytest_crashes;
 mod pytest_exit;
 mod pytest_fixtures;
+mod pytest_hangs;
 mod pytest_hooks;
 mod pytest_junit;
 mod pytest_launch;

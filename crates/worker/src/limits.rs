@@ -141,6 +141,8 @@ pub(crate) const CHECKED_FAILURES_MAX: u32 = 20;
 pub(crate) const CRASHES_REPORTED_MAX: usize = 3;
 /// Number of a run's checks of crashes that may crash too. Each costs a process that repeats the earlier tests.
 pub(crate) const CRASHED_CHECKS_MAX: u32 = 3;
+/// Time that a test runs before the keeper looks whether its process is deadlocked. A timer's signal could still wake it.
+pub(crate) const DEADLOCK_MS: u64 = 3_000;
 /// Most checks of one test after a kill. The tests of a check may kill it each time, as by running out of memory.
 pub(crate) const COMPANY_CHECKS_MAX: u32 = 3;
 /// Number of runners of a suite for each slot, after which one is replaced only if it is [`SUITE_TURN_MS`] old.

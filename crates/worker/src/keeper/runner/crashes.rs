@@ -6,9 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use muster_frameworks::pytest;
-use muster_frameworks::runner_protocol::Ordered;
-use muster_proto::v1::{KeeperStarted, Start, keeper_event};
+use muster_proto::v1::Start;
 
 use super::super::state::Keeper;
 use super::process::Runner;
@@ -45,7 +43,7 @@ impl Keeper {
     pub(super) fn note_crash(&mut self, runner: &Runner) -> bool {
         let Some(current) = runner.current.front().filter(|current| !current.revoked) else { return false };
         let start = &current.start;
-        let is_doubtful = runner.catch_up.seen != Ordered::Suite && !start.isolate && self.checks_order(runner.run);
+        let is_doubtful = self.may_lack_earlier_tests(runner);
         let crashes = self.runners.crashes.0.entry(runner.run).or_default();
         crashes.confirmed += u32::from(crashes.checks.remove(&start.token));
         if crashes.confirmed >= CRASHED_CHECKS_MAX {
@@ -61,33 +59,22 @@ impl Keeper {
         is_doubtful
     }
 
-    /// Returns true if the order of the run's tests may matter, and can differ from the listed one. On a cluster, a
-    /// check would repeat tests that have crashed on other workers.
-    fn checks_order(&self, run: u64) -> bool {
-        let spec = self.contexts.get(&run).and_then(Option::as_ref).and_then(|context| context.told().runner.as_ref());
-        !self.is_whole(run) && spec.is_some_and(|spec| pytest::is_here(spec) && !pytest::is_independent(spec))
-    }
-
     /// Queues a crashed attempt for its check. That uses no retry, of which a run has few.
-    pub(super) fn doubt_crash(&mut self, mut start: Start) -> io::Result<()> {
-        let doubtful = KeeperStarted { token: start.token, doubtful: true, ..KeeperStarted::default() };
-        self.check_crash(&mut start);
-        self.queue.push_back(start);
-        self.link.push(keeper_event::Kind::Started(doubtful))
+    pub(super) fn doubt_crash(&mut self, start: Start) -> io::Result<()> {
+        self.note_check_of_crash(&start);
+        self.doubt_death(start)
     }
 
     /// Makes an attempt a check, if it is the retry of a reported crash.
     pub(in super::super) fn check_retry_of_crash(&mut self, start: &mut Start) {
         let Some(crashes) = self.runners.crashes.0.get_mut(&run_of(start)) else { return };
         if crashes.reported.get_mut(&start.item).is_some_and(std::mem::take) && crashes.confirmed < CRASHED_CHECKS_MAX {
-            self.check_crash(start);
+            self.note_check_of_crash(start);
+            self.check_death(start);
         }
     }
 
-    fn check_crash(&mut self, start: &mut Start) {
-        // The check includes the files that may have caused the crash, so its pass is final.
-        (start.isolate, start.confirms, start.has_passed) = (true, true, true);
+    fn note_check_of_crash(&mut self, start: &Start) {
         self.runners.crashes.0.entry(run_of(start)).or_default().checks.insert(start.token);
-        self.run_alone(run_of(start), start.token);
     }
 }

@@ -117,10 +117,12 @@ impl Keeper {
     }
 
     /// Returns true if a shared check waits only for other runners. It comes after all other tests, unless its result
-    /// could end the run. The first crashes count as such results, because a dead runner sends no `may_stop`.
+    /// could end the run. The first crashes and the first hang count as such results, because a dead runner sends no
+    /// `may_stop`.
     fn is_due(&self, start: &Start) -> bool {
         let run = run_of(start);
-        let stops_early = self.runners.stop_early.contains(&run) || self.runners.crashes.is_reported(start);
+        let is_first_death = self.runners.crashes.is_reported(start) || self.runners.hangs.is_first(start);
+        let stops_early = self.runners.stop_early.contains(&run) || is_first_death;
         self.runners.suites.waiting_of(run) == 0 || (stops_early && !self.has_earlier_tests(start, true))
     }
 

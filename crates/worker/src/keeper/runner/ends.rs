@@ -88,6 +88,7 @@ impl Keeper {
         let (code, signal) = process.root_status();
         let how = how_it_ended(process);
         let is_doubtful = process.cause() == StopCause::Unspecified && self.note_death(&runner, signal);
+        let awaits_hang_check = process.cause() == StopCause::Timeout && self.note_hang(&runner);
         let (told, in_flight): (Vec<Current>, Vec<Current>) =
             std::mem::take(&mut runner.current).into_iter().partition(|current| current.told.is_some());
         for mut current in told.into_iter().filter(|_| !process.is_forsaken()) {
@@ -114,6 +115,10 @@ impl Keeper {
         for current in in_flight.into_iter().filter(|_| !process.is_forsaken()) {
             if is_doubtful {
                 self.doubt_crash(current.start)?;
+                continue;
+            }
+            if awaits_hang_check {
+                self.doubt_death(current.start)?;
                 continue;
             }
             let innocent = if alone { None } else { innocent(process, &current) };

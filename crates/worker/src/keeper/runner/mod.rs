@@ -11,6 +11,7 @@ mod choose;
 mod control;
 mod crashes;
 mod database;
+mod deaths;
 mod doubt;
 mod early;
 mod elsewhere;
@@ -18,6 +19,7 @@ mod ends;
 mod feed;
 mod front;
 mod gap;
+mod hangs;
 mod hub;
 mod interrupted;
 mod killed;
@@ -73,6 +75,7 @@ pub(super) struct Runners {
     suspects: Suspects,
     killed: killed::Killed,
     crashes: crashes::Crashes,
+    hangs: hangs::Hangs,
     pub(super) interrupted: interrupted::Interrupted,
     pub(super) suites: Suites,
 }
@@ -122,6 +125,7 @@ impl Runners {
         self.suspects.forget(run);
         self.killed.forget(run);
         self.crashes.forget(run);
+        self.hangs.forget(run);
         self.interrupted.forget(run);
         self.checked.forget(run);
         self.groups_that_go_on.retain(|(of, _)| *of != run);

@@ -12,6 +12,7 @@ use super::super::attempt::Attempt;
 use super::super::spawn::Context;
 use super::order::CatchUp;
 use crate::limits::GROUP_WAIT_MS_MAX;
+use crate::system::deadlock::Blocked;
 
 /// Bit that marks the tokens of templates and runners. No lease has it.
 pub(super) const PROCESS_TOKEN_BIT: u64 = 1 << 63;
@@ -175,6 +176,10 @@ pub(crate) struct Runner {
     pub(super) gathers: Stay,
     /// Time when a companion of its tests last began or ended, on the monotonic clock.
     pub(super) companion_ms: Option<u64>,
+    /// Its threads, if they all waited for each other at the last look.
+    pub(super) blocked: Option<Blocked>,
+    /// True if it was stopped for that.
+    pub(super) is_deadlocked: bool,
     /// True if the runner was told to stop.
     pub(super) stopping: bool,
     /// File for the runner's output that its tests' capture does not catch.
