@@ -36,11 +36,19 @@ pub(super) struct ListCommand<'a> {
 /// Returns the error of the first program that does not answer as expected.
 pub(super) fn list_all(asked: &[ListCommand<'_>], dir: &Path) -> Result<Vec<Option<Vec<String>>>, CargoError> {
     let numbered: Vec<(usize, &ListCommand<'_>)> = asked.iter().enumerate().collect();
-    let list = |(number, asked): &(usize, &ListCommand<'_>)| list(asked, &dir.join(format!("list{number}")));
-    process::side_by_side(&numbered, list).into_iter().collect()
+    let is_alone = asked.len() == 1;
+    let first = |(number, asked): &(usize, &ListCommand<'_>)| list(asked, &dir.join(format!("list{number}")), is_alone);
+    let answers = process::side_by_side(&numbered, first).into_iter().zip(numbered);
+    // Cargo starts one program at a time, so the code before a harness may take a fixed port or directory.
+    let settle = |(answer, (number, asked))| match answer {
+        Err(_) if !is_alone => list(asked, &dir.join(format!("list{number}-alone")), true),
+        answer => answer,
+    };
+    answers.map(settle).collect()
 }
 
-fn list(asked: &ListCommand<'_>, log: &Path) -> Result<Option<Vec<String>>, CargoError> {
+/// Unless the program `is_alone`, each failure of it is an error.
+fn list(asked: &ListCommand<'_>, log: &Path, is_alone: bool) -> Result<Option<Vec<String>>, CargoError> {
     if asked.harness == Harness::Standard {
         let answer = ask(asked, &asked.args, Some(log))?;
         // The log contains only the list, without other output of the program. A harness without a log refuses the
@@ -58,6 +66,9 @@ fn list(asked: &ListCommand<'_>, log: &Path) -> Result<Option<Vec<String>>, Carg
     let listed = |args: &[String]| -> Result<Vec<String>, CargoError> {
         let (answer, logged) = reading(log, || ask(asked, args, Some(log))).map_err(fail)?;
         let answer = answer?;
+        if !is_alone {
+            text_of(asked, &answer)?;
+        }
         let text = String::from_utf8_lossy(if logged.is_empty() { &answer.stdout } else { &logged });
         Ok(if answer.status.success() { tests_in(&text) } else { Vec::new() })
     };
@@ -141,6 +152,23 @@ mod tests {
         let args = args.iter().map(|arg| (*arg).to_owned()).collect();
         let dir = tempfile::tempdir().expect("a temporary directory");
         list_all(&[ListCommand { start: &start, argv, args, harness }], dir.path()).map(|mut all| all.remove(0))
+    }
+
+    /// Each program fails at first, as if the other one had its port.
+    #[test]
+    fn failed_program_is_asked_again_alone() {
+        let script = "echo >>$0; [ $(wc -l <$0) -gt $1 ] && echo 'a: test'";
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let cwd = dir.path().to_str().expect("text").to_owned();
+        let start = Start { cwd, env: vec![("PATH".into(), "/usr/bin:/bin".into())], ..Start::default() };
+        // The standard harness is also asked without a log.
+        let asked =
+            [("one", "2", Harness::Standard), ("two", "1", Harness::Listing)].map(|(name, failures, harness)| {
+                let argv = ["sh", "-c", script, name, failures].map(str::to_owned).into();
+                ListCommand { start: &start, argv, args: Vec::new(), harness }
+            });
+        let listed = list_all(&asked, dir.path()).expect("both list their tests");
+        assert_eq!(listed, [Some(vec!["a".to_owned()]), Some(vec!["a".to_owned()])]);
     }
 
     #[test]
