@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _FileIO, _modules, _list, _encode = io.FileIO, sys.modules, os.listdir, os.fsencode
 OWN = os.path.dirname(__file__)
 # A pattern that begins with a fixed character is quick.
-ENDING = re.compile(rb"""\.(?:jsonl?|csv|txt|pkl|pickle|ya?ml|ini|dat|xlsx)(?=["'])""")
+ENDING = re.compile(rb"""\.(?:jsonl?|[ct]sv|txt|pkl|pickle|ya?ml|ini|dat|xlsx|xml|np[yz])(?=["'])""")
 STEM = re.compile(rb"""["'/]([\w.-]+)$""")
 STEM_BYTES_MAX = 100
 SPELLINGS = (b'"%s"', b"'%s'", b'"%s/', b"'%s/", b'/%s"', b"/%s'", b"/%s/")

@@ -4,6 +4,7 @@ import pytest
 
 SHOP = """
 import json, os, pathlib
+from xml.etree.ElementTree import Element, ElementTree
 PATH = "var/orders.json"
 def write(path=PATH):
     with open(path, "w") as file: json.dump([os.getpid()], file)
@@ -12,6 +13,7 @@ def log(): open("log.txt", "a").close()
 def append(): open("todo.txt", "a").close()
 def hide(): write(".todo.json")
 def at_home(): write(pathlib.Path.home() / ".todo.json")
+def as_xml(): ElementTree(Element("books")).write("books.xml")
 def replace(): write("var/new"), os.replace("var/new", PATH)
 """
 TESTS = """
@@ -31,6 +33,7 @@ def test_own_copy(tmp_path):
 def test_appends(): shop.append()
 def test_hides(): shop.hide()
 def test_at_home(): shop.at_home()
+def test_as_xml(): shop.as_xml()
 def test_logs(): shop.log()
 def test_finds_nothing(): assert not os.path.exists(shop.PATH)
 def test_other_name(): shop.write("out.json")
@@ -64,7 +67,7 @@ def test_failure_moves_to_the_runner_with_the_file(suite, keeper, first, outcome
     assert outcomes(suite, keeper, first, "finds_nothing") == ["passed", outcome]
 
 
-@pytest.mark.parametrize("name", ["appends", "hides", "at_home"])
+@pytest.mark.parametrize("name", ["appends", "hides", "at_home", "as_xml"])
 def test_other_data_files(suite, keeper, tmp_path_factory, name):
     assert outcomes(suite, keeper, name, name, env={"HOME": str(tmp_path_factory.mktemp("home"))}) == ["passed", "elsewhere"]
 
