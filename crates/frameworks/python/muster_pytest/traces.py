@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from _thread import _count as _threads
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from functools import cache
@@ -54,7 +55,7 @@ class Traces:
         self.unset = unset_globals()
 
     def counts(self, setups_s: float) -> tuple[float, ...]:
-        return setups_s, len(_environ), len(_path), len(self.unset)
+        return setups_s, len(_environ), len(_path), _threads(), len(self.unset)
 
     def begin(self, setups_s: float) -> None:
         """Call before a test. `setups_s` grows with each session fixture."""
