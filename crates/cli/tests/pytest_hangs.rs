@@ -1,4 +1,4 @@
-//! Tests that hang because an earlier test ran in another slot.
+//! Tests that hang because an earlier test ran in another slot, or because another slot has their port.
 
 use crate::support::suite::Suite;
 
@@ -62,9 +62,10 @@ fn timeout_of_an_independent_test_is_final() {
 #[test]
 fn deadlock_out_of_order_needs_no_timeout() {
     let hang = "thread = threading.Thread(target=queue.Queue().get); thread.start(); thread.join()";
-    let Some(suite) = buyers(2, IS_CLOSED, hang) else { return };
+    let Some(suite) = buyers(400, IS_CLOSED, hang) else { return };
     let done = suite.muster(&["--slots", "2"]).exits(0);
-    done.says("3 selected = 3 passed").says("passed in pytest's: test_b.py::test_buy[");
+    done.says("401 selected = 401 passed").says("passed in pytest's: test_b.py::test_buy[");
+    assert!(suite.sandbox.lines("tried").len() < 2 * 400, "the tests share their check");
 }
 
 /// The sleep is the slow work: it outlasts the time after which muster looks for a deadlock.
@@ -74,4 +75,33 @@ fn wait_for_a_slow_thread_is_no_deadlock() {
     let Some(suite) = buyers(1, "True", wait) else { return };
     suite.muster(&["--slots", "2"]).exits(0).says("2 selected = 2 passed");
     assert_eq!(suite.sandbox.lines("tried").len(), 1);
+}
+
+/// The first test keeps the port until two servers have failed. Only the second one says why.
+#[test]
+fn wait_for_a_failed_server_is_checked_alone() {
+    let holds = "\
+import os, select
+
+def test_holds():
+    os.mkdir(b'port')
+    while not os.path.exists(b'failed') or os.path.getsize(b'failed') < 2: select.select([], [], [], 0.01)
+    os.rmdir(b'port')
+";
+    let serves = "\
+import os, select, subprocess, pytest
+
+@pytest.mark.parametrize('number', range(3))
+def test_serves(number):
+    while not os.path.exists(b'failed') and not os.path.exists(b'port'): select.select([], [], [], 0.01)
+    server = subprocess.Popen('test ! -e port && echo ready', shell=True, stdout=subprocess.PIPE)
+    if not server.stdout.readline():
+        if os.path.exists(b'failed'):
+            print('OSError: [Errno 98] Address already in use')
+        with open(b'failed', 'a') as file: print(file=file)
+        select.select([], [], [])
+";
+    let Some(suite) = Suite::new(&[("test_a.py", holds), ("test_b.py", serves)]) else { return };
+    let done = suite.muster(&["--slots", "2"]).exits(0);
+    done.says("4 selected = 4 passed").says("waited for a server that had failed, so fewer slots are used");
 }

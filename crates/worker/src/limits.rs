@@ -143,6 +143,14 @@ pub(crate) const CRASHES_REPORTED_MAX: usize = 3;
 pub(crate) const CRASHED_CHECKS_MAX: u32 = 3;
 /// Time that a test runs before the keeper looks whether its process is deadlocked. A timer's signal could still wake it.
 pub(crate) const DEADLOCK_MS: u64 = 3_000;
+/// Time that a test may go on after its server has failed. Some tests sleep, and then look whether it has.
+pub(crate) const FAILED_SERVER_MS: u64 = 10_000;
+/// The same if it has also printed that its port is in use.
+pub(crate) const PORT_IN_USE_MS: u64 = 2_000;
+/// Number of a run's tests that get stuck in one of these ways before its slots get no new runners.
+pub(crate) const STUCK_TESTS_MAX: u32 = 2;
+/// Size of the end of a test's output that is searched for the error of such a server.
+pub(crate) const IN_USE_BYTES_MAX: u64 = 64 << 10;
 /// Most checks of one test after a kill. The tests of a check may kill it each time, as by running out of memory.
 pub(crate) const COMPANY_CHECKS_MAX: u32 = 3;
 /// Number of runners of a suite for each slot, after which one is replaced only if it is [`SUITE_TURN_MS`] old.

@@ -3,6 +3,7 @@
 pub(crate) mod cgroup;
 pub(crate) mod clock;
 pub(crate) mod deadlock;
+pub(crate) mod failed_child;
 pub(crate) mod gpus;
 pub(crate) mod oom;
 pub(crate) mod process_handle;

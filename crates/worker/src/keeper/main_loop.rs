@@ -248,7 +248,7 @@ impl Keeper {
         self.hand_back_waiting()
     }
 
-    /// Polls for changes that cause no event: outputs grow, a runner deadlocks, and an orphan shows a new mark.
+    /// Polls for changes that cause no event: outputs grow, a test gets stuck, and an orphan shows a new mark.
     fn watch(&mut self, now: Now) -> io::Result<()> {
         for slot in &mut self.slots {
             let Some(attempt) = &mut slot.attempt else { continue };
@@ -264,7 +264,7 @@ impl Keeper {
                 _ => drop(slot.scratch.place(&attempt.output_path)),
             }
         }
-        self.stop_deadlocked(now);
+        self.stop_stuck(now);
         if self.orphans.is_empty() { Ok(()) } else { self.look_for_orphans(now) }
     }
 

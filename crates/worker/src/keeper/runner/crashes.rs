@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use muster_frameworks::runner_protocol::Ordered;
 use muster_proto::v1::Start;
 
 use super::super::state::Keeper;
@@ -43,7 +44,7 @@ impl Keeper {
     pub(super) fn note_crash(&mut self, runner: &Runner) -> bool {
         let Some(current) = runner.current.front().filter(|current| !current.revoked) else { return false };
         let start = &current.start;
-        let is_doubtful = self.may_lack_earlier_tests(runner);
+        let is_doubtful = runner.catch_up.seen != Ordered::Suite && !start.isolate && self.checks_order(runner.run);
         let crashes = self.runners.crashes.0.entry(runner.run).or_default();
         crashes.confirmed += u32::from(crashes.checks.remove(&start.token));
         if crashes.confirmed >= CRASHED_CHECKS_MAX {

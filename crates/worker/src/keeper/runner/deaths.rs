@@ -3,23 +3,15 @@
 use std::io;
 
 use muster_frameworks::pytest;
-use muster_frameworks::runner_protocol::Ordered;
 use muster_proto::v1::{KeeperStarted, Start, keeper_event};
 
 use super::super::state::Keeper;
-use super::process::Runner;
 use super::waiting::run_of;
 
 impl Keeper {
-    /// Returns true if the runner's test did not follow all earlier ones, and can have a check.
-    pub(super) fn may_lack_earlier_tests(&self, runner: &Runner) -> bool {
-        let is_ordinary = runner.current.front().is_some_and(|current| !current.revoked && !current.start.isolate);
-        is_ordinary && runner.catch_up.seen != Ordered::Suite && self.checks_order(runner.run)
-    }
-
     /// Returns true if the order of the run's tests may matter, and can differ from the listed one. On a cluster, a
     /// check would repeat tests that have ended their process on other workers.
-    fn checks_order(&self, run: u64) -> bool {
+    pub(super) fn checks_order(&self, run: u64) -> bool {
         let spec = self.contexts.get(&run).and_then(Option::as_ref).and_then(|context| context.told().runner.as_ref());
         !self.is_whole(run) && spec.is_some_and(|spec| pytest::is_here(spec) && !pytest::is_independent(spec))
     }

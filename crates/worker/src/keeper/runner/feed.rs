@@ -339,6 +339,11 @@ impl Keeper {
         match made {
             Ok(process) => {
                 runner.reserved = alone.and_then(|at| self.queue.remove(at));
+                for other in
+                    self.slots.iter_mut().filter_map(|slot| slot.runner.as_mut()).filter(|other| other.run == run)
+                {
+                    (runner.had_company, other.had_company) = (true, true);
+                }
                 self.slots[slot].attempt = process;
                 self.slots[slot].runner = Some(runner);
             }

@@ -1,27 +1,31 @@
-//! Tests of a suite that hang out of the listed order. They may wait for something that an earlier test starts, so they
-//! are checked in that order.
+//! Tests of a divided suite that hang. They may wait for something that an earlier test starts, or that another slot
+//! has. So they are checked alone, in the listed order.
 //!
-//! A test hangs if it reaches its time limit, or if its process is deadlocked. Any other test may just be slow.
+//! A test hangs if it reaches its time limit, or if it is [stuck](super::stuck). Any other test may just be slow.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_proto::v1::{Start, StopCause};
+use muster_frameworks::runner_protocol::Ordered;
+use muster_proto::v1::Start;
 
-use super::super::state::{Keeper, Now, Slot};
+use super::super::complain;
+use super::super::state::Keeper;
 use super::process::Runner;
+use super::stuck::Sign;
 use super::waiting::run_of;
-use crate::limits::DEADLOCK_MS;
-use crate::system::deadlock;
+use crate::limits::STUCK_TESTS_MAX;
 
 /// The hangs of one run.
 #[derive(Default)]
 struct OfRun {
-    /// The first attempt that has hung. Its check does not wait for later tests, because it decides on further checks.
+    /// The first attempt with a time limit that has hung. Its check decides on further ones, so it is not left to the end.
     first: Option<u64>,
-    /// Tokens of the attempts that have reached their time limit, and wait for a check.
-    timed_out: BTreeSet<u64>,
-    /// True once a check has reached its time limit too. Each further one would hold up all slots for that long.
+    /// Tokens of the attempts with a time limit that wait for a check.
+    limited: BTreeSet<u64>,
+    /// True once a check has reached its time limit. Each further one would hold up all slots for that long.
     is_confirmed: bool,
+    /// Number of tests without a time limit that were stuck.
+    stuck: u32,
 }
 
 /// Hangs by run.
@@ -39,41 +43,57 @@ impl Hangs {
 }
 
 impl Keeper {
+    /// Returns true if the runner's test would get a check if it were stuck.
+    pub(super) fn checks_stuck(&self, runner: &Runner) -> bool {
+        let is_confirmed = self.runners.hangs.0.get(&runner.run).is_some_and(|hangs| hangs.is_confirmed);
+        let has_limit = runner.current.front().is_some_and(|test| test.start.timeout_ms > 0);
+        self.may_hang_by_division(runner) && !(is_confirmed && has_limit)
+    }
+
+    fn may_hang_by_division(&self, runner: &Runner) -> bool {
+        let is_divided = self.is_suite(runner.run) && !self.is_whole(runner.run);
+        is_divided && runner.has_unchecked_test() && (runner.had_company || runner.catch_up.seen != Ordered::Suite)
+    }
+
     /// Notes that this runner was stopped for a hang. Returns true if its test must not get a result before a check.
     pub(super) fn note_hang(&mut self, runner: &Runner) -> bool {
-        let Some(token) = runner.current.front().map(|current| current.start.token) else { return false };
-        let is_doubtful = self.is_suite(runner.run) && self.may_lack_earlier_tests(runner);
+        let Some(start) = runner.current.front().map(|test| &test.start) else { return false };
+        let (may_be_divided, checks_order) = (self.may_hang_by_division(runner), self.checks_order(runner.run));
         let hangs = self.runners.hangs.0.entry(runner.run).or_default();
-        if hangs.timed_out.remove(&token) {
+        if hangs.limited.remove(&start.token) {
             hangs.is_confirmed = true;
-            for token in std::mem::take(&mut hangs.timed_out) {
+            for token in std::mem::take(&mut hangs.limited) {
                 self.runners.doubtful.remove(&(runner.run, token));
             }
         }
-        // A deadlocked test has not reached a time limit, so it has no result without a check.
-        if !is_doubtful || (hangs.is_confirmed && !runner.is_deadlocked) {
+        // A stuck test has not reached a time limit, so it has no result without a check.
+        if !(may_be_divided && (runner.stuck.sign.is_some() || (checks_order && !hangs.is_confirmed))) {
             return false;
         }
-        hangs.first.get_or_insert(token);
-        hangs.timed_out.extend((!runner.is_deadlocked).then_some(token));
+        if start.timeout_ms > 0 {
+            hangs.first.get_or_insert(start.token);
+            hangs.limited.insert(start.token);
+        } else if let Some(sign) = runner.stuck.sign {
+            hangs.stuck += 1;
+            let count = hangs.stuck;
+            self.divide_less(start, sign, count);
+        }
         true
     }
 
-    /// Stops runners that are deadlocked in a test out of the listed order. Call at intervals.
-    pub(in super::super) fn stop_deadlocked(&mut self, now: Now) {
-        for slot in 0..self.slots.len() {
-            let is_suspect = self.slots[slot].runner.as_ref().is_some_and(|runner| {
-                let is_long = runner.running().any(|test| test.started_us / 1_000 + DEADLOCK_MS <= now.monotonic_ms);
-                is_long && self.is_suite(runner.run) && self.may_lack_earlier_tests(runner)
-            });
-            let Slot { runner: Some(runner), attempt: Some(process), .. } = &mut self.slots[slot] else { continue };
-            let blocked = is_suspect.then(|| deadlock::blocked(process.pid)).flatten();
-            if blocked.is_some() && blocked == runner.blocked && process.cause() == StopCause::Unspecified {
-                runner.is_deadlocked = true;
-                let grace_ms = runner.current.front().map_or(0, |current| current.start.grace_ms);
-                process.stop(StopCause::Timeout, now.monotonic_ms, grace_ms);
+    /// Each new runner would probably get stuck too. This costs nothing if the tests truly hang: the run then never ends.
+    fn divide_less(&mut self, stuck: &Start, sign: Sign, count: u32) {
+        let run = run_of(stuck);
+        if count == STUCK_TESTS_MAX {
+            self.runners.suites.limit_to_one_runner(run);
+            complain(&format!("{} {}, so fewer slots are used", stuck.item.escape_debug(), sign.words()));
+        }
+        if count >= STUCK_TESTS_MAX && self.rivals(run) == 0 {
+            // No runner is left that has what the tests need, so they follow the earlier ones in the check.
+            for mut start in self.runners.suites.take_run(run) {
+                self.check_death(&mut start);
+                self.queue.push_back(start);
             }
-            runner.blocked = blocked;
         }
     }
 }

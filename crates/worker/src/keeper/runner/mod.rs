@@ -31,6 +31,7 @@ mod process;
 mod recall;
 mod second_load;
 mod stretch;
+mod stuck;
 mod suite;
 mod suspects;
 mod talk;

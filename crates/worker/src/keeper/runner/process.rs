@@ -11,8 +11,8 @@ use muster_proto::v1::Start;
 use super::super::attempt::Attempt;
 use super::super::spawn::Context;
 use super::order::CatchUp;
+use super::stuck::Stuck;
 use crate::limits::GROUP_WAIT_MS_MAX;
-use crate::system::deadlock::Blocked;
 
 /// Bit that marks the tokens of templates and runners. No lease has it.
 pub(super) const PROCESS_TOKEN_BIT: u64 = 1 << 63;
@@ -176,10 +176,9 @@ pub(crate) struct Runner {
     pub(super) gathers: Stay,
     /// Time when a companion of its tests last began or ended, on the monotonic clock.
     pub(super) companion_ms: Option<u64>,
-    /// Its threads, if they all waited for each other at the last look.
-    pub(super) blocked: Option<Blocked>,
-    /// True if it was stopped for that.
-    pub(super) is_deadlocked: bool,
+    /// True if another runner of its run has existed at the same time.
+    pub(super) had_company: bool,
+    pub(super) stuck: Stuck,
     /// True if the runner was told to stop.
     pub(super) stopping: bool,
     /// File for the runner's output that its tests' capture does not catch.
@@ -203,6 +202,11 @@ impl Runner {
     /// Returns true if the runner waits for tests.
     pub(super) fn is_free(&self) -> bool {
         self.wants && self.is_idle() && !self.stopping
+    }
+
+    /// Returns true if a test is in flight that still counts, and is not a check or a retry in its own process.
+    pub(super) fn has_unchecked_test(&self) -> bool {
+        self.current.front().is_some_and(|current| !current.revoked && !current.start.isolate)
     }
 
     /// Takes out a test that was handed over, whatever its position.
