@@ -1,6 +1,9 @@
 //! Tests that hang because an earlier test ran in another slot, or because another slot has their port.
 
+use rustix::process::Signal;
+
 use crate::support::suite::Suite;
+use crate::support::until;
 
 /// Opens the shop once another slot has tried a buyer, in a way that muster cannot read from the code.
 const OPENS: &str = "\
@@ -104,4 +107,23 @@ def test_serves(number):
     let Some(suite) = Suite::new(&[("test_a.py", holds), ("test_b.py", serves)]) else { return };
     let done = suite.muster(&["--slots", "2"]).exits(0);
     done.says("4 selected = 4 passed").says("waited for a server that had failed, so fewer slots are used");
+}
+
+/// The second test may have collided, so a new process checks it behind the first.
+#[test]
+fn sigterm_stops_the_tests_that_a_check_repeats() {
+    let text = "\
+import os, select
+
+def test_hangs_when_repeated():
+    if os.path.exists('ran'): os.mkdir('hung'); select.select([], [], [])
+    os.mkdir('ran')
+
+def test_fails(): open('missing')
+";
+    let Some(suite) = Suite::new(&[("test_a.py", text)]) else { return };
+    let muster = suite.start("run", &["--slots", "2", "--group-by", "file"]);
+    until(|| suite.sandbox.path("hung").exists(), || muster.stdout());
+    muster.signal(Signal::TERM);
+    muster.wait().exits(130).says("2 selected = 1 passed + 1 cancelled").does_not_say("between two tests");
 }

@@ -71,6 +71,7 @@ impl Keeper {
     }
 
     fn stop(&mut self, now: Now, stop: &Stop) -> io::Result<()> {
+        self.stop_repeats(now, stop);
         if self.stop_in_sorted_batch(stop) {
             return Ok(());
         }

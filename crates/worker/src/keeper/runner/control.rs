@@ -47,6 +47,18 @@ impl Keeper {
         Ok(())
     }
 
+    /// Stops the process of a check that is still repeating the tests before this one. That may take minutes.
+    pub(in crate::keeper) fn stop_repeats(&mut self, now: Now, stop: &Stop) {
+        let repeats_for_it = |runner: &Runner| {
+            let is_next = runner.current.is_empty() && runner.fed.front().is_some_and(|next| next.token == stop.token);
+            is_next && !stop.unstarted_only && runner.isolated && self.is_suite(runner.run)
+        };
+        let slot = self.slots.iter().position(|slot| slot.runner.as_ref().is_some_and(repeats_for_it));
+        if let Some(process) = slot.and_then(|slot| self.slots[slot].attempt.as_mut()) {
+            process.stop(StopCause::Revoked, now.monotonic_ms, stop.grace_ms);
+        }
+    }
+
     /// Stops a test of a batch whose tokens are in order, without walking through it. Returns true if there was one.
     /// Otherwise cancelling a large program would take quadratic time.
     pub(in crate::keeper) fn stop_in_sorted_batch(&mut self, stop: &Stop) -> bool {
