@@ -141,11 +141,11 @@ pub(crate) const CHECKED_FAILURES_MAX: u32 = 20;
 pub(crate) const CRASHES_REPORTED_MAX: usize = 3;
 /// Number of a run's checks of crashes that may crash too. Each costs a process that repeats the earlier tests.
 pub(crate) const CRASHED_CHECKS_MAX: u32 = 3;
-/// Time that a test runs before the keeper looks whether its process is deadlocked. A timer's signal could still wake it.
+/// Time that a test runs before the keeper looks whether its process is deadlocked.
 pub(crate) const DEADLOCK_MS: u64 = 3_000;
 /// Time that a test may go on after its server has failed. Some tests sleep, and then look whether it has.
 pub(crate) const FAILED_SERVER_MS: u64 = 10_000;
-/// The same if it has also printed that its port is in use.
+/// The same if all signs of that agree.
 pub(crate) const PORT_IN_USE_MS: u64 = 2_000;
 /// Number of a run's tests that get stuck in one of these ways before its slots get no new runners.
 pub(crate) const STUCK_TESTS_MAX: u32 = 2;

@@ -10,7 +10,7 @@ use super::procfs;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Blocked(Vec<(std::ffi::OsString, String)>);
 
-/// Returns `None` if a thread may go on, if a child could send a signal, or if the system does not tell.
+/// Returns `None` if a thread may go on, if a child or an alarm could send a signal, or if the system does not tell.
 pub(crate) fn blocked(pid: i32) -> Option<Blocked> {
     let mut threads = Vec::new();
     for thread in fs::read_dir(format!("/proc/{pid}/task")).ok()? {
@@ -20,10 +20,18 @@ pub(crate) fn blocked(pid: i32) -> Option<Blocked> {
         }
         let status = fs::read(thread.path().join("status")).ok()?;
         let status = String::from_utf8_lossy(&status);
+        if catches_alarm(&status)? {
+            return None;
+        }
         let sleeps = status.lines().find(|line| line.starts_with("voluntary_ctxt_switches"))?;
         threads.push((thread.file_name(), sleeps.to_owned()));
     }
     procfs::children(pid).is_empty().then_some(Blocked(threads))
+}
+
+fn catches_alarm(status: &str) -> Option<bool> {
+    let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"))?;
+    Some(u128::from_str_radix(caught.trim(), 16).ok()? >> (libc::SIGALRM - 1) & 1 == 1)
 }
 
 /// Returns true for a wait without a time limit on a futex that no other process can wake.
@@ -49,6 +57,12 @@ mod tests {
         assert!(!waits_for_own_thread(&futex("0x109", "0x0")), "another process may wake it");
         assert!(!waits_for_own_thread(&format!("{} 0x3 0x80 0x1 0x0 0x0 0x0\n", libc::SYS_read)));
         assert!(!waits_for_own_thread("running\n") && !waits_for_own_thread("-1 0x7f10 0x7f20\n"));
+    }
+
+    #[test]
+    fn handler_of_an_alarm_is_seen() {
+        let with = |mask| catches_alarm(&format!("SigIgn:\t0000000000002000\nSigCgt:\t{mask}\n"));
+        assert_eq!(["0000000100002002", "0000000100004002", "?"].map(with), [Some(true), Some(false), None]);
     }
 
     #[test]

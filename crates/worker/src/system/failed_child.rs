@@ -1,4 +1,4 @@
-//! Tells from `/proc` whether the programs that a process has started lately are all gone.
+//! Tells from `/proc` what has become of the programs that a process has started lately.
 
 use std::fs;
 
@@ -10,31 +10,25 @@ const HELPERS: [&[u8]; 2] = [b"multiprocessing.resource_tracker", b"multiprocess
 const EXIT_STATUS: usize = 49;
 
 /// The processes below one process that have begun since some time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NewChildren {
-    /// At least one is running.
-    Running,
-    /// None is running. One has exited with an error, and its parent has not asked for that.
-    Failed,
-    /// None is running, and no error is known.
-    Gone,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct NewChildren {
+    pub(crate) any_running: bool,
+    /// True if one has exited with an error, and its parent has not asked for that.
+    pub(crate) any_failed: bool,
 }
 
 /// `since_ms` counts from the boot.
 pub(crate) fn new_children(pid: i32, since_ms: u64) -> NewChildren {
     let since_ticks = since_ms * rustix::param::clock_ticks_per_second() / 1_000;
-    let mut found = NewChildren::Gone;
+    let mut found = NewChildren::default();
     for child in procfs::descendants(pid) {
         let Some(stat) = procfs::stat(child).ok().flatten() else { continue };
         if stat.start_ticks < since_ticks || (stat.parent == pid && is_helper(child)) {
             continue;
         }
-        if !stat.is_over() {
-            return NewChildren::Running;
-        }
-        if fs::read(format!("/proc/{child}/stat")).is_ok_and(|line| has_error_code(&String::from_utf8_lossy(&line))) {
-            found = NewChildren::Failed;
-        }
+        let line = || fs::read(format!("/proc/{child}/stat")).unwrap_or_default();
+        found.any_running |= !stat.is_over();
+        found.any_failed |= stat.is_over() && has_error_code(&String::from_utf8_lossy(&line()));
     }
     found
 }
@@ -80,10 +74,11 @@ mod tests {
 
     #[test]
     fn only_a_new_error_code_is_a_failure() {
-        assert_eq!(after("exit 1", true, 0), NewChildren::Failed);
-        assert_eq!(after("exit 0", true, 0), NewChildren::Gone);
-        assert_eq!(after("kill -9 $$", true, 0), NewChildren::Gone);
-        assert_eq!(after("exit 1", true, clock::boottime_ms() + 60_000), NewChildren::Gone);
-        assert_eq!(after("cat", false, 0), NewChildren::Running);
+        let gone = NewChildren::default();
+        assert_eq!(after("exit 1", true, 0), NewChildren { any_failed: true, ..gone });
+        assert_eq!(after("exit 0", true, 0), gone);
+        assert_eq!(after("kill -9 $$", true, 0), gone);
+        assert_eq!(after("exit 1", true, clock::boottime_ms() + 60_000), gone);
+        assert_eq!(after("cat", false, 0), NewChildren { any_running: true, ..gone });
     }
 }

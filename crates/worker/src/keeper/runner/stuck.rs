@@ -11,7 +11,7 @@ use super::ends::with_suffix;
 use super::process::Runner;
 use crate::limits::{DEADLOCK_MS, FAILED_SERVER_MS, IN_USE_BYTES_MAX, PORT_IN_USE_MS, WATCH_MS};
 use crate::system::deadlock::{self, Blocked};
-use crate::system::failed_child::{NewChildren, new_children};
+use crate::system::failed_child::new_children;
 
 /// The keeper hears of the start of a test a moment after it.
 const START_DELAY_MS: u64 = 100;
@@ -82,12 +82,13 @@ fn look_at(runner: &mut Runner, pid: i32, now: Now) -> Option<Sign> {
 fn patience_for_failed_server_ms(runner: &Runner, pid: i32, ran_ms: u64, now: Now) -> Option<u64> {
     // Without capture files there is no such sign.
     let is_in_use =
-        || [".err", ".out"].iter().any(|end| says_in_use(&with_suffix(&runner.stdio_path, end)).unwrap_or(false));
-    match new_children(pid, now.boottime_ms.saturating_sub(ran_ms + START_DELAY_MS)) {
-        NewChildren::Running => None,
-        NewChildren::Failed => Some(if is_in_use() { PORT_IN_USE_MS } else { FAILED_SERVER_MS }),
-        // The server was a thread, or another process has reaped it.
-        NewChildren::Gone => is_in_use().then_some(FAILED_SERVER_MS),
+        [".err", ".out"].iter().any(|end| says_in_use(&with_suffix(&runner.stdio_path, end)).unwrap_or(false));
+    let children = new_children(pid, now.boottime_ms.saturating_sub(ran_ms + START_DELAY_MS));
+    // Each sign alone is common in healthy tests. A server that was a thread, or was reaped, shows no failure.
+    match [!children.any_running, children.any_failed, is_in_use].into_iter().filter(|sign| *sign).count() {
+        3 => Some(PORT_IN_USE_MS),
+        2 => Some(FAILED_SERVER_MS),
+        _ => None,
     }
 }
 
