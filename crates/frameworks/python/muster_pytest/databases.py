@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from muster_pytest.drivers import Connection
+    from muster_pytest.environment import Context
 
 # Tests may replace these.
 _lock, _getpid, _poll, _clock = fcntl.lockf, os.getpid, select.poll, time.clock_gettime
@@ -41,6 +42,18 @@ FIRST_LOCK = 1 << 20
 FOR_MAINTENANCE = frozenset((("PostgreSQL", "postgres"), ("PostgreSQL", "template1"), ("MySQL", ""), ("ODBC", "master")))
 
 
+def is_exclusive(plugin: Any, context: Context) -> bool:
+    """False if the user says that tests can run side by side."""
+    return not (plugin.wishes.processes or context.independent)
+
+
+def read_application(config: pytest.Config, context: Context) -> None:
+    """A template reads it once for all its runners. Each of them would copy the pages of every module."""
+    plugin: Any = config.pluginmanager.get_plugin("muster")
+    if context.slots > 1 and is_exclusive(plugin, context):
+        plugin.drivers.places.names.read_new_modules()
+
+
 class Databases:
     """One for each runner."""
 
@@ -49,8 +62,7 @@ class Databases:
         self.ports = runner.ports
         self.plugin = runner.config.pluginmanager.get_plugin("muster")
         self.pid, self.main, self.began = _getpid(), _thread(), _clock(time.CLOCK_MONOTONIC)
-        # False if the user says that tests can run side by side.
-        self.is_exclusive = not (self.plugin.wishes.processes or runner.context.independent)
+        self.is_exclusive = is_exclusive(self.plugin, runner.context)
         self.may_give_way = self.is_in_test = False
         self.allowed: set[Database] = set()
         self.order = DataOrder(runner)

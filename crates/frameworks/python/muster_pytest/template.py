@@ -6,7 +6,8 @@ import os
 import time
 from functools import partial
 
-from muster_pytest import child, copies, environment, forking, journal, limits, old_folders, pools, sources, terminal, traces, wire
+from muster_pytest import child, copies, databases, environment, forking, journal, limits, old_folders, pools, sources, terminal, traces
+from muster_pytest import wire
 from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner
 from muster_pytest.whole import FinishedSession, WholeSession
@@ -47,6 +48,7 @@ class Template:
             self.context.helper = self.sources.pid
             if self.context.only_worker:
                 traces.unset_globals()
+            databases.read_application(self.session.config, self.context)
             finalizers.leave_to_template()
         emptying = iter(()) if whole else old_folders.emptying(self.session.config)
         monitor = pools.Monitor(self.context.directory)
