@@ -106,7 +106,7 @@ def test_serves(number):
 ";
     let Some(suite) = Suite::new(&[("test_a.py", holds), ("test_b.py", serves)]) else { return };
     let done = suite.muster(&["--slots", "2"]).exits(0);
-    done.says("4 selected = 4 passed").says("waited for a server that had failed, so fewer slots are used");
+    done.says("4 selected = 4 passed").says("waited for a server that had failed, so fewer slots were used");
 }
 
 /// The second test may have collided, so a new process checks it behind the first.

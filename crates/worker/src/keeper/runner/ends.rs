@@ -173,6 +173,18 @@ impl Keeper {
 }
 
 impl Template {
+    /// Adds the reasons for fewer processes to the output of the template's end.
+    pub(super) fn explain_idle_slots(&self) {
+        let of_load =
+            |error| format!("tests stayed in one process, because another one could not load the suite: {error}");
+        let of_stuck = |what| format!("{what}, so fewer slots were used");
+        for line in self.second_load.error.iter().map(of_load).chain(self.stuck.iter().map(of_stuck)) {
+            if printed_to(&self.output_path).and_then(|mut output| writeln!(output, "muster: {line}")).is_err() {
+                complain(&line);
+            }
+        }
+    }
+
     /// Takes the exit code and the output of a runner that has ended badly outside of a test. No test fails for it.
     pub(super) fn note_bad_end(&mut self, process: &Attempt, stdio_path: &Path) {
         let (code, signal) = process.root_status();

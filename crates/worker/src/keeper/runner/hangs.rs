@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use muster_frameworks::runner_protocol::Ordered;
 use muster_proto::v1::Start;
 
-use super::super::complain;
 use super::super::state::Keeper;
 use super::process::Runner;
 use super::stuck::Sign;
@@ -76,17 +75,19 @@ impl Keeper {
         } else if let Some(sign) = runner.stuck.sign {
             hangs.stuck += 1;
             let count = hangs.stuck;
-            self.divide_less(start, sign, count);
+            self.divide_less(runner, start, sign, count);
         }
         true
     }
 
     /// Each new runner would probably get stuck too. This costs nothing if the tests truly hang: the run then never ends.
-    fn divide_less(&mut self, stuck: &Start, sign: Sign, count: u32) {
-        let run = run_of(stuck);
+    fn divide_less(&mut self, runner: &Runner, stuck: &Start, sign: Sign, count: u32) {
+        let run = runner.run;
         if count == STUCK_TESTS_MAX {
             self.runners.suites.limit_to_one_runner(run);
-            complain(&format!("{} {}, so fewer slots are used", stuck.item.escape_debug(), sign.words()));
+            if let Some(template) = self.runners.templates.get_mut(&runner.run_id) {
+                template.stuck = Some(format!("{} {}", stuck.item.escape_debug(), sign.words()));
+            }
         }
         if count >= STUCK_TESTS_MAX && self.rivals(run) == 0 {
             // No runner is left that has what the tests need, so they follow the earlier ones in the check.

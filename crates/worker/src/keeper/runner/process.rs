@@ -66,6 +66,8 @@ pub(crate) struct Template {
     /// Exit code and signal of an earlier template or a killed runner, whose reports were lost.
     pub(super) lost: Option<(i32, u32)>,
     pub(super) second_load: SecondLoad,
+    /// The test after whose hang the slots got no new runners, and its sign.
+    pub(super) stuck: Option<String>,
     /// Runners that began to load the suite before the template was ready, and have no slot yet.
     pub(super) early: Vec<Early>,
     /// The suite's own limit of runners at once.

@@ -1,14 +1,10 @@
 //! Suites that cannot be loaded a second time while their template lives, because loading creates a table or a directory.
 //! Their tests run in a process that has loaded them.
 
-use std::io::Write;
-
 use muster_frameworks::pytest;
 
-use super::super::complain;
 use super::super::state::{Keeper, Now};
 use super::process::{Origin, Runner, SecondLoad, Stage, Template};
-use super::templates::printed_to;
 
 impl Template {
     /// Returns true if a runner could not load the suite, and the others are still trying.
@@ -20,16 +16,6 @@ impl Template {
     /// Returns true if a ready template may get another runner.
     pub(super) fn takes_runners(&self) -> bool {
         !self.ending && !self.waits_for_loads()
-    }
-
-    /// Adds the reason for the single process to the output of the template's end.
-    pub(super) fn explain_second_load(&self) {
-        let Some(error) = &self.second_load.error else { return };
-        let line =
-            format!("muster: tests stayed in one process, because another one could not load the suite: {error}");
-        if printed_to(&self.output_path).and_then(|mut output| writeln!(output, "{line}")).is_err() {
-            complain(&line);
-        }
     }
 }
 

@@ -65,6 +65,7 @@ impl Keeper {
             deaths: 0,
             ending: false,
             printed_before_end: 0,
+            stuck: None,
             runners_exit_code: 0,
             lost: None,
             second_load: Default::default(),
@@ -214,7 +215,7 @@ impl Keeper {
         if !template.ending {
             template.ending = true;
             template.printed_before_end = std::fs::metadata(&template.output_path).map_or(0, |file| file.len());
-            template.explain_second_load();
+            template.explain_idle_slots();
         }
         let id = template.id;
         let ended = match template.stage {
