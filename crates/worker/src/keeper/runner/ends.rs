@@ -91,14 +91,8 @@ impl Keeper {
         let awaits_hang_check = process.cause() == StopCause::Timeout && self.note_hang(&runner);
         let (told, in_flight): (Vec<Current>, Vec<Current>) =
             std::mem::take(&mut runner.current).into_iter().partition(|current| current.told.is_some());
-        for mut current in told.into_iter().filter(|_| !process.is_forsaken()) {
-            let result = current.told.take().unwrap_or_default();
-            let mut exited = self.ended_with(slot, current, &result);
-            let lost = format!("its output is lost, because its process ended with {how}");
-            let said = [result.message.clone(), lost].into_iter().filter(|part| !part.is_empty());
-            exited.message = bounded(&said.collect::<Vec<_>>().join("; "));
-            exited.output_error = true;
-            self.ended.push(exited);
+        for current in told.into_iter().filter(|_| !process.is_forsaken()) {
+            self.ended_without_output(slot, current, &how);
         }
         let is_whole = self.runners.templates.get(&runner.run_id).is_some_and(|template| template.id == runner.id);
         let in_order = runner.stopping && ((code, signal) == (0, 0) || is_whole);
@@ -150,6 +144,17 @@ impl Keeper {
         self.fall_back_to_template(&run_id, now);
         self.finish_template(now, &run_id);
         Ok(())
+    }
+
+    /// Records a test whose result had arrived when its process ended.
+    fn ended_without_output(&mut self, slot: usize, mut current: Current, how: &str) {
+        let result = current.told.take().unwrap_or_default();
+        let mut exited = self.ended_with(slot, current, &result);
+        let lost = format!("its output is lost, because its process ended with {how}");
+        let said = [result.message.clone(), lost].into_iter().filter(|part| !part.is_empty());
+        exited.message = bounded(&said.collect::<Vec<_>>().join("; "));
+        exited.output_error = true;
+        self.ended.push(exited);
     }
 
     /// Notes the end of a runner that muster has not stopped. Returns true if its test is checked before it has a result.

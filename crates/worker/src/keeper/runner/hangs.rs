@@ -9,8 +9,7 @@ use muster_frameworks::runner_protocol::Ordered;
 use muster_proto::v1::Start;
 
 use super::super::state::Keeper;
-use super::process::Runner;
-use super::stuck::Sign;
+use super::process::{Runner, Sign};
 use super::waiting::run_of;
 use crate::limits::STUCK_TESTS_MAX;
 

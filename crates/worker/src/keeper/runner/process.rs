@@ -11,8 +11,8 @@ use muster_proto::v1::Start;
 use super::super::attempt::Attempt;
 use super::super::spawn::Context;
 use super::order::CatchUp;
-use super::stuck::Stuck;
 use crate::limits::GROUP_WAIT_MS_MAX;
+use crate::system::deadlock::Blocked;
 
 /// Bit that marks the tokens of templates and runners. No lease has it.
 pub(super) const PROCESS_TOKEN_BIT: u64 = 1 << 63;
@@ -261,6 +261,26 @@ impl Runner {
         self.stdio_told_bytes = until.unwrap_or_else(size).max(from);
         (from, self.stdio_told_bytes - from)
     }
+}
+
+/// Reason to think that a test will never end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sign {
+    /// All threads wait for each other.
+    Deadlock,
+    /// Its server could not start, probably because of another slot's, and it has not noticed that.
+    FailedServer,
+}
+
+/// The signs of a hang in one runner.
+#[derive(Default)]
+pub(super) struct Stuck {
+    /// Its threads, if they all waited for each other at the last look.
+    pub(super) blocked: Option<Blocked>,
+    /// Token of a test whose server has failed, and the time since which that is known.
+    pub(super) failed_server: Option<(u64, u64)>,
+    /// Reason for which the runner was stopped.
+    pub(super) sign: Option<Sign>,
 }
 
 /// The first test of a runner's latest group. Its time includes the setup of what the group shares.

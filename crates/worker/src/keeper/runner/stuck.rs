@@ -8,22 +8,13 @@ use muster_proto::v1::StopCause;
 
 use super::super::state::{Keeper, Now, Slot};
 use super::ends::with_suffix;
-use super::process::Runner;
+use super::process::{Runner, Sign};
 use crate::limits::{DEADLOCK_MS, FAILED_SERVER_MS, IN_USE_BYTES_MAX, PORT_IN_USE_MS, WATCH_MS};
-use crate::system::deadlock::{self, Blocked};
+use crate::system::deadlock;
 use crate::system::failed_child::new_children;
 
 /// The keeper hears of the start of a test a moment after it.
 const START_DELAY_MS: u64 = 100;
-
-/// Reason to think that a test will never end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sign {
-    /// All threads wait for each other.
-    Deadlock,
-    /// Its server could not start, probably because of another slot's, and it has not noticed that.
-    FailedServer,
-}
 
 impl Sign {
     /// Returns the end of a sentence about the test.
@@ -33,17 +24,6 @@ impl Sign {
             Self::FailedServer => "waited for a server that had failed",
         }
     }
-}
-
-/// Observations of one runner.
-#[derive(Default)]
-pub(super) struct Stuck {
-    /// Its threads, if they all waited for each other at the last look.
-    blocked: Option<Blocked>,
-    /// Token of a test whose server has failed, and the time since which that is known.
-    failed_server: Option<(u64, u64)>,
-    /// Reason for which the runner was stopped.
-    pub(super) sign: Option<Sign>,
 }
 
 impl Keeper {
