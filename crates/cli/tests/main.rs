@@ -35,6 +35,7 @@ mod pytest_launch;
 mod pytest_leaks;
 mod pytest_loads;
 mod pytest_many_slots;
+mod pytest_max_fail;
 mod pytest_options;
 mod pytest_order;
 mod pytest_output;

@@ -15,14 +15,14 @@ import threading
 import time
 from typing import TYPE_CHECKING
 
-from muster_pytest import limits, openblas, threads
+from muster_pytest import limits, openblas, threads, urgent
 
 if TYPE_CHECKING:
     from muster_pytest.environment import Context
 
 # Tests may replace these.
 _FileIO, _listdir, _rename, _unlink, _getpid, _kill = io.FileIO, os.listdir, os.rename, os.unlink, os.getpid, os.kill
-_process_s, _thread_s, _modules, _signal, _getsignal = time.process_time, time.thread_time, sys.modules, signal.signal, signal.getsignal
+_process_s, _thread_s, _modules = time.process_time, time.thread_time, sys.modules
 # Idle threads of OpenBLAS spin for 2^16 cycles instead of 2^28.
 SLEEPING = {"OMP_WAIT_POLICY": "PASSIVE", "OPENBLAS_THREAD_TIMEOUT": "16"}
 CHOSEN_BY_USER = ("OPENBLAS_NUM_THREADS", "GOTO_NUM_THREADS", "OMP_NUM_THREADS")
@@ -74,8 +74,7 @@ class Share:
         """Lets the template reach this process during a long test."""
         self.is_member = True
         self.has_used_pool()
-        if _getsignal(signal.SIGURG) == signal.SIG_DFL and threading.current_thread() is threading.main_thread():
-            _signal(signal.SIGURG, self.adjust)
+        if urgent.listen(self.adjust):
             with contextlib.suppress(OSError):
                 write(f"{self.directory}/{MEMBER}{_getpid()}")
 

@@ -14,6 +14,7 @@ from muster_pytest.artifacts import Screenshots
 from muster_pytest.attempts import Allure
 from muster_pytest.checks import Checks
 from muster_pytest.databases import Databases
+from muster_pytest.failure_limit import FailureLimit
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
 from muster_pytest.listing import Stand
 from muster_pytest.ports import Ports
@@ -53,7 +54,6 @@ class Runner:
         self.guesses = False
         # It runs nothing more, and the keeper knows: what it is given still is somebody else's.
         self.leaving = False
-        self.failures = 0
         # What `session.testsfailed` is, unless the suite counts failures of its own there.
         self.failed_reports = session.testsfailed
         self.threads = threading.enumerate()
@@ -89,6 +89,7 @@ class Runner:
         self.unrestored, self.screenshots = Unrestored(), Screenshots()
         self.has_siblings = context.slots > 1
         self.repeater, self.teardowns, self.stops = Repeater(self), Teardowns(self), Stops(self)
+        self.limit = FailureLimit(self)
         self.words = self.captured = self.allure = self.shown = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
@@ -218,7 +219,7 @@ class Runner:
             self.ports.start(self.config, self.context.directory, entry.get("timeout_ms", 0))
             self.pools.before_test(entry)
         self.has_others, self.databases.order.leads = bool(entry.get("others")), bool(entry.get("leads"))
-        self.gave_way = test is not None and not self.stops.accept(entry)
+        self.gave_way = test is not None and (self.limit.is_before(entry["item"]) or not self.stops.accept(entry))
         is_check = entry.get("in_order") and test is not None
         spared = is_check and (self.teardowns.check(entry) or self.checks.spared(entry))
         if is_check and not spared:
@@ -324,6 +325,7 @@ class Runner:
         collided = elsewhere.may_have_collided(self.reports) and has_company
         self.checks.is_timed = timing.is_noted(self.reports) and has_company and not self.checks.had_data
         has_contact = contacts.is_noted(self.reports) and has_company and not self.checks.had_data
+        self.gave_way |= result["outcome"] != "passed" and self.limit.is_reached()
         if (self.session.shouldstop or self.session.shouldfail) and (has_exited or result["outcome"] == "failed"):
             self.gave_way = self.gave_way or self.stops.postpone(entry, item, note, _monotonic() - began)
         if self.gave_way or (not note and elsewhere.is_refused(entry, self.reports, result)):
@@ -352,10 +354,7 @@ class Runner:
         return result, text
 
     def stop_if_due(self, result: dict[str, object]) -> None:
-        if result["outcome"] == "failed" and "doubtful" not in result:
-            self.failures += 1
-            if self.context.failures_max and self.failures >= self.context.failures_max:
-                self.session.shouldfail = self.session.shouldfail or f"stopping after {self.failures} failures"
+        self.limit.count(result)
         stop = self.session.shouldfail or self.session.shouldstop
         if stop:
             # As in pytest's own loop, nothing more is run.

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 # Of all columns.
-TEST_BYTES = 13
+TEST_BYTES = 14
 # Stays if the test ends its process.
 RUNNING = -1.0
 # Flags of a failure that waits for its check. Only a busy machine is in doubt; the tests before it were the right ones; it is a skip.
@@ -27,7 +27,7 @@ STOPPED = 16
 
 class Scoreboard:
     def __init__(self, count: int) -> None:
-        self.count, self.size = count, TEST_BYTES * count + 2
+        self.count, self.size = count, TEST_BYTES * count + 3
         # From this position on, the earlier tests are too many or too slow to repeat.
         self.slow_from = limits.EARLIER_TESTS_MAX + 1
         self.divide(memoryview(bytearray(self.size)))
@@ -45,8 +45,10 @@ class Scoreboard:
         self.doubted = memory[11 * count : 12 * count]
         # A runner has handed it to another one.
         self.refused = memory[12 * count : 13 * count]
-        # Two flags for the run: a test has stopped its session out of order; a stop has counted.
-        self.has_stops, self.is_stopped = memory[-2:-1], memory[-1:]
+        # Its failure counts for -x or --maxfail.
+        self.failed = memory[13 * count : 14 * count]
+        # Flags for the run: there is such a failure; a test has stopped its session out of order; a stop has counted.
+        self.has_failures, self.has_stops, self.is_stopped = memory[-3:-2], memory[-2:-1], memory[-1:]
 
     def share(self, directory: str) -> int:
         """Returns the descriptor that stays open."""
@@ -66,6 +68,12 @@ class Scoreboard:
         """Returns what was noted before."""
         before, self.seconds[position] = self.seconds[position], RUNNING
         return before
+
+    def note_failure(self, position: int) -> None:
+        self.failed[position] = self.has_failures[0] = 1
+
+    def failures_before(self, position: int) -> int:
+        return bytes(self.failed[:position]).count(1) if self.has_failures[0] else 0
 
     def has_ended(self, position: int) -> bool:
         return self.seconds[position] > 0

@@ -27,7 +27,7 @@ impl Keeper {
             let answer = hold.into_iter().chain(stay).chain(runner.gathers.until_ms()).chain(over);
             let answer = answer.filter(move |_| answers);
             let help = [self.recall_due_ms(runner), self.renewal_due_ms(runner, now)].into_iter().flatten();
-            runner.expected_until_ms.into_iter().chain(help).chain(answer)
+            runner.expected_until_ms.into_iter().chain(runner.interrupt_ms).chain(help).chain(answer)
         });
         of_runners.chain(self.runners.suites.pauses_end_ms())
     }
@@ -43,6 +43,7 @@ impl Keeper {
                 self.runner_never_came(slot, now, "it ended right after its start")?;
             }
             self.recall(slot, now)?;
+            self.ask_to_interrupt(slot, now);
         }
         Ok(())
     }

@@ -50,7 +50,7 @@ impl Keeper {
         self.runners.suites.limit_to_one_runner(run_of(&current.start));
         self.session_ended(slot, now)?;
         self.stop_runner(slot, now);
-        if current.revoked {
+        if current.revoked || self.slots[slot].runner.as_ref().is_some_and(|runner| runner.interrupt_ms.is_some()) {
             self.runners.revoked.insert(result.token);
         }
         let postponed = KeeperStarted { token: result.token, postponed: true, ..KeeperStarted::default() };

@@ -16,6 +16,7 @@ mod doubt;
 mod early;
 mod elsewhere;
 mod ends;
+mod failure_limit;
 mod feed;
 mod front;
 mod gap;

@@ -163,6 +163,8 @@ pub(crate) struct Runner {
     pub(super) recalled: bool,
     /// Tokens of handed-over tests that the coordinator wants for another worker.
     pub(super) wanted_back: BTreeSet<u64>,
+    /// Time of the next request to interrupt its test, on the monotonic clock; `None` unless failures have ended the run.
+    pub(super) interrupt_ms: Option<u64>,
     /// True if a new process could not replace the runner cheaply.
     pub(super) keeps_process: bool,
     /// True if it has a database or server that the suite shares, and has taken it before other tests needed it.

@@ -1,0 +1,70 @@
+"""Ends a run with -x or --maxfail without waiting for tests that pytest would never have begun.
+
+A runner hands such a test back. If the test is already running, the keeper's signal interrupts it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from muster_pytest import urgent
+
+if TYPE_CHECKING:
+    from types import FrameType
+
+    from muster_pytest.checks import Result
+
+# Functions of pytest and unittest. What an interrupted setup has started would never be torn down.
+AROUND_BODY = frozenset(("pytest_fixture_setup", "_callSetUp", "_callTearDown", "doCleanups"))
+
+
+def is_in_body(frame: FrameType | None) -> bool:
+    names = set()
+    while frame is not None:
+        names.add(frame.f_code.co_name)
+        frame = frame.f_back
+    return "pytest_runtest_call" in names and not names & AROUND_BODY
+
+
+class FailureLimit:
+    """One for each runner."""
+
+    def __init__(self, runner: Any) -> None:
+        self.runner, self.sequence = runner, runner.checks.sequence
+        self.most: int = runner.context.failures_max or 0
+        self.position = 0
+        self.is_listening = False
+
+    def is_before(self, name: str) -> bool:
+        """Whether the run ends before this test. Call before each one."""
+        if not self.most:
+            return False
+        self.position = self.sequence.positions[name]
+        self.is_listening = self.is_listening or (self.runner.has_others and urgent.listen(self.interrupt))
+        return self.is_reached()
+
+    def is_reached(self) -> bool:
+        """The last runner hands nothing back."""
+        return bool(self.runner.has_others and 0 < self.most <= self.sequence.board.failures_before(self.position))
+
+    def count(self, result: Result) -> None:
+        """Ends the session once all runners together have enough failures."""
+        if not self.most or result["outcome"] != "failed" or "doubtful" in result:
+            return
+        board, session = self.sequence.board, self.runner.session
+        board.note_failure(self.position)
+        if (failures := board.failures_before(board.count)) >= self.most:
+            session.shouldfail = session.shouldfail or f"stopping after {failures} failures"
+            result["interrupts"] = True
+
+    def interrupt(self, _number: int, frame: FrameType | None) -> None:
+        """Only once, so that the test can clean up."""
+        runner = self.runner
+        if runner.item is None or runner.gave_way or runner.connection.is_foreign():
+            return
+        if self.is_reached() and is_in_body(frame):
+            runner.gave_way = True
+            # Plugins repeat a failure, and unittest calls no `tearDown` after a KeyboardInterrupt.
+            pytest.skip("the run has ended at an earlier test")
