@@ -47,6 +47,7 @@ run: tests may have changed either.
     opened.py       what the suite has opened while it was loaded
     event_loops.py  ... such as idle event loops, which each runner renews
     threads.py      ... and which threads it has started
+    fork_aware.py   code that would notice a fork
     heap.py         finds its objects, such as files with buffered data
     owners.py       plugins that have started a process or made a file
     garbage.py      saves garbage collections

@@ -10,6 +10,7 @@ import uuid
 import _pytest
 
 from muster_pytest import anew, opened
+from muster_pytest.fork_aware import ForkAware
 from muster_pytest.owners import Owners
 
 _getpid = os.getpid
@@ -151,10 +152,12 @@ class Watch:
         self.exits = []
         self.register = atexit.register
         self.owners = Owners(installed)
+        self.fork_aware = ForkAware(installed)
         self.originals = []
 
     def start(self):
         self.owners.start()
+        self.fork_aware.start()
         self.originals = [(module, name, getattr(module, name)) for module, name in OWN_NAMES]
         for module, name, original in self.originals:
             setattr(module, name, self.spy_on(original, name))
@@ -186,7 +189,7 @@ class Watch:
                     self.folders.append((made, self.words(f"{name}()", reader)))
                 else:
                     self.readers.append(self.words(f"{name}()", reader))
-            return made
+            return self.fork_aware.note_id(made, sys._getframe(1)) if name == "getpid" else made
 
         return spy
 
@@ -252,6 +255,7 @@ class Watch:
         for module, name, original in self.originals:
             setattr(module, name, original)
         self.owners.stop()
+        self.fork_aware.stop()
         if self.config_class is not None:
             del self.config_class.__getattr__
             self.config_class = None

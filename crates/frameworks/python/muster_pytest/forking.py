@@ -105,6 +105,8 @@ def look_at(watch):
         return f"the suite is loaded differently for each worker: {watch.readers[0]}"
     if opened := of_opened(watch.opened.shared()):
         return opened
+    if noticed := watch.fork_aware.reason():
+        return noticed
     if handles_children():
         return "SIGCHLD was set while the suite was loaded"
     if adopts_orphans():

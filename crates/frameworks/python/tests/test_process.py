@@ -245,12 +245,6 @@ def test_what_runners_can_share_is_made_once(suite, keeper, text):
     assert keeper.ready()["fork"]
 
 
-def test_a_library_that_asks_for_its_process_is_forked(suite, keeper):
-    suite(shop="import os\nOWNER = os.getpid()\n", test_a="import shop\ndef test_0(): pass\n")
-    keeper.load()
-    assert keeper.ready()["fork"]
-
-
 def test_parameters_that_differ_are_found_by_order(suite, keeper):
     suite(
         test_a="""
