@@ -21,7 +21,7 @@ if [ ${#missing[@]} -gt 0 ]; then
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 fi
 venv=$(realpath -m "${CARGO_TARGET_DIR:-target}/test-deploy")
-[ -x "$venv/bin/python" ] || python3 -m venv "$venv"
+[ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
 "$venv/bin/python" -m pip --quiet --disable-pip-version-check install \
     pytest==9.2.0 check-jsonschema==0.39.0 kubernetes-validate==1.37.0 'PyYAML==6.*'
 

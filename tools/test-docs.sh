@@ -19,7 +19,7 @@ if [ ${#missing[@]} -gt 0 ]; then
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 fi
 venv=$(realpath -m "${CARGO_TARGET_DIR:-target}/test-docs")
-[ -x "$venv/bin/python" ] || python3 -m venv "$venv"
+[ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
 "$venv/bin/python" -m pip --quiet --disable-pip-version-check install \
     pytest==9.2.0 pytest-cov==7.1.0 pytest-xdist==3.9.0 markdown-it-py==4.4.0
 

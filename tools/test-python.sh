@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 venv=${CARGO_TARGET_DIR:-target}/test-python/${*:-newest}
-if [ ! -x "$venv/bin/python" ]; then
+if [ ! -x "$venv/bin/pip" ]; then
     python3 -m venv "$venv"
 fi
 "$venv/bin/python" -m pip --quiet --disable-pip-version-check install "${@:-pytest}" pytest-xdist pytest-cov \

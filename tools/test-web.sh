@@ -5,7 +5,7 @@ set -euo pipefail
 MUSTER_BINARY=$(realpath "${1:?usage: tools/test-web.sh BINARY}")
 cd "$(dirname "$0")/.."
 venv=$(realpath -m "${CARGO_TARGET_DIR:-target}/test-web")
-[ -x "$venv/bin/python" ] || python3 -m venv "$venv"
+[ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
 "$venv/bin/python" -m pip --quiet --disable-pip-version-check install pytest
 export MUSTER_BINARY MUSTER_PYTHON=$venv/bin/python
 
