@@ -102,6 +102,45 @@ def test_fails_too(late): pass
     suite.muster(&["--slots", "2", "--", "-x"]).exits(1).says("2 selected = 0 passed + 1 failed + 1 cancelled");
 }
 
+/// The first test fails like one whose server is down. With `once`, it passes its check.
+fn with_collision(once: bool) -> Option<Suite> {
+    let first = format!(
+        "from waits import *\n\
+         def test_connects():\n    \
+             wait_for('begun')\n    \
+             if {} and os.path.exists(b'stopped'): return\n    \
+             raise ConnectionRefusedError(111, 'no server')\n",
+        u8::from(once)
+    );
+    let later = "\
+from waits import *
+
+@pytest.fixture
+def client():
+    yield
+    note('stopped')
+
+def test_hangs_once(client):
+    note('begun')
+    os.path.exists(b'stopped') or time.sleep(3600)
+";
+    Suite::new(&[("waits.py", WAITS), ("test_a.py", &first), ("test_b.py", later)])
+}
+
+#[test]
+fn check_of_a_collision_interrupts_a_test() {
+    let Some(suite) = with_collision(false) else { return };
+    suite.muster(&["--slots", "2", "--", "-x"]).exits(1).says("2 selected = 0 passed + 1 failed + 1 cancelled");
+    assert_eq!(suite.sandbox.lines("stopped").len(), 1);
+}
+
+#[test]
+fn interrupted_test_runs_after_a_passed_check() {
+    let Some(suite) = with_collision(true) else { return };
+    suite.muster(&["--slots", "2", "--", "-x"]).exits(0).says("2 selected = 2 passed");
+    assert_eq!(suite.sandbox.lines("begun").len(), 2);
+}
+
 #[test]
 fn earlier_test_finishes() {
     let earlier = "\

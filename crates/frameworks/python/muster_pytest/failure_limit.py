@@ -51,20 +51,31 @@ class FailureLimit:
 
     def count(self, result: Result) -> None:
         """Ends the session once all runners together have enough failures."""
-        if not self.most or result["outcome"] != "failed" or "doubtful" in result:
+        if not self.most or result["outcome"] != "failed":
             return
         board, session = self.sequence.board, self.runner.session
+        if "doubtful" in result:
+            # The check of a collision waits for all running tests.
+            result["interrupts"] = bool(result.get("collided")) and self.may_be_reached(board.count)
+            return
         board.note_failure(self.position)
         if (failures := board.failures_before(board.count)) >= self.most:
             session.shouldfail = session.shouldfail or f"stopping after {failures} failures"
             result["interrupts"] = True
 
+    def may_be_reached(self, position: int) -> bool:
+        """Also counts the failures that wait for their check."""
+        board = self.sequence.board
+        return bool(board.failures_before(position) + board.doubts(position) >= self.most)
+
     def interrupt(self, _number: int, frame: FrameType | None) -> None:
         """Only once, so that the test can clean up."""
         runner = self.runner
-        if runner.item is None or runner.gave_way or runner.connection.is_foreign():
+        if runner.item is None or runner.gave_way or not runner.has_others or runner.connection.is_foreign():
             return
-        if self.is_reached() and is_in_body(frame):
+        # If a check passes, the test runs again, and must not find its own data then.
+        may_repeat = self.may_be_reached(self.position) and not runner.databases.has_lasting_data()
+        if (self.is_reached() or may_repeat) and is_in_body(frame):
             runner.gave_way = True
             # Plugins repeat a failure, and unittest calls no `tearDown` after a KeyboardInterrupt.
             pytest.skip("the run has ended at an earlier test")

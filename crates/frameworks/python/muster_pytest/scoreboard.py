@@ -115,6 +115,7 @@ class Scoreboard:
         ended, ended_s = position - running - noted.count(0.0), sum(noted) - running * RUNNING
         return (ended_s, ended_s * position / ended) if ended else (0, 0)
 
-    def doubts(self) -> int:
-        """The number of failures that wait for a check."""
-        return self.count - bytes(self.doubted).count(0)
+    def doubts(self, end: int | None = None) -> int:
+        """The number of failures that wait for a check, of all or before this position."""
+        doubted = bytes(self.doubted[:end])
+        return len(doubted) - doubted.count(0)

@@ -179,7 +179,7 @@ pub struct TestResult {
     /// The failure of the doubtful test may end the run, so later tests wait for its check.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_stop: bool,
-    /// With `stop`: the run has as many failures as it allows, so other runners are asked to interrupt their tests.
+    /// With this failure, the run has as many as it allows. So runners are asked to interrupt later tests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub interrupts: bool,
     /// The runner has set up something for its session that a new process should not set up again.

@@ -47,10 +47,14 @@ impl Keeper {
             self.runner_is_confused(slot, now, &what);
             return Ok(());
         };
-        self.runners.suites.limit_to_one_runner(run_of(&current.start));
+        let is_interrupted = self.slots[slot].runner.as_ref().is_some_and(|runner| runner.interruption.is_some());
+        if !is_interrupted {
+            self.runners.suites.limit_to_one_runner(run_of(&current.start));
+        }
         self.session_ended(slot, now)?;
         self.stop_runner(slot, now);
-        if current.revoked || self.slots[slot].runner.as_ref().is_some_and(|runner| runner.interrupt_ms.is_some()) {
+        // Only the coordinator knows whether the run goes on.
+        if current.revoked || is_interrupted {
             self.runners.revoked.insert(result.token);
         }
         let postponed = KeeperStarted { token: result.token, postponed: true, ..KeeperStarted::default() };

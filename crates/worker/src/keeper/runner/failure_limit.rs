@@ -3,29 +3,36 @@
 //! The keeper only sends a signal. The runner knows whether its test comes after the last failure, and when it is safe to
 //! interrupt it.
 
+use muster_frameworks::runner_protocol::TestResult;
 use rustix::process::Signal;
 
 use super::super::orphans::signal_all;
 use super::super::state::{Keeper, Now, Slot};
-use crate::limits::INTERRUPT_MS;
+use super::process::Interruption;
+use super::waiting::index_of;
+use crate::limits::{INTERRUPT_FOR_CHECK_MS, INTERRUPT_MS};
 
 impl Keeper {
-    /// Call when the runner of this slot has reported the last failure that its run allows.
-    pub(super) fn plan_interruptions(&mut self, slot: usize, now: Now) {
-        let run = self.slots[slot].runner.as_ref().map(|runner| runner.run);
-        let runners = self.slots.iter_mut().filter_map(|slot| slot.runner.as_mut());
-        for runner in runners.filter(|runner| Some(runner.run) == run) {
-            runner.interrupt_ms.get_or_insert(now.monotonic_ms + INTERRUPT_MS);
+    /// Call with each result, while its test is still in flight.
+    pub(super) fn plan_interruptions(&mut self, slot: usize, now: Now, result: &TestResult) {
+        let Some(runner) = self.slots[slot].runner.as_ref().filter(|_| result.interrupts) else { return };
+        let Some(failed) = runner.current.front() else { return };
+        let (run, after) = (runner.run, index_of(&failed.start));
+        let due_ms = now.monotonic_ms + if result.doubtful { INTERRUPT_FOR_CHECK_MS } else { INTERRUPT_MS };
+        for runner in self.slots.iter_mut().filter_map(|slot| slot.runner.as_mut()).filter(|other| other.run == run) {
+            let planned = runner.interruption.get_or_insert(Interruption { due_ms, after });
+            *planned = Interruption { due_ms: due_ms.min(planned.due_ms), after: after.min(planned.after) };
         }
     }
 
     /// Sends the signal if that is due. It is repeated, because the test may still be in its setup.
     pub(super) fn ask_to_interrupt(&mut self, slot: usize, now: Now) {
         let Slot { runner: Some(runner), attempt, .. } = &mut self.slots[slot] else { return };
-        let Some(due_ms) = runner.interrupt_ms.as_mut().filter(|due_ms| **due_ms <= now.monotonic_ms) else { return };
-        *due_ms = now.monotonic_ms + INTERRUPT_MS;
-        if let Some(process) = attempt.as_ref().filter(|process| process.root_is_alive() && !runner.current.is_empty())
-        {
+        let is_due = |planned: &&mut Interruption| planned.due_ms <= now.monotonic_ms;
+        let Some(planned) = runner.interruption.as_mut().filter(is_due) else { return };
+        planned.due_ms = now.monotonic_ms + INTERRUPT_MS;
+        let is_later = runner.current.front().is_some_and(|test| index_of(&test.start) > planned.after);
+        if let Some(process) = attempt.as_ref().filter(|process| is_later && process.root_is_alive()) {
             signal_all(&[process.pid], Signal::URG);
         }
     }
