@@ -78,11 +78,16 @@ def test_hangs():
         note('begun')
         time.sleep(3600)
     except BaseException:
+        note('caught')
+    try:
+        time.sleep(3600)
+    except KeyboardInterrupt:
         assert False
 ";
     let Some(suite) = suite(2, later) else { return };
     let done = suite.muster(&["--slots", "2", "--group-by", "file", "--", "--maxfail=2"]);
     done.exits(1).says("3 selected = 0 passed + 2 failed + 1 cancelled");
+    assert_eq!(suite.sandbox.lines("caught").len(), 1);
 }
 
 #[test]

@@ -161,7 +161,7 @@ pub const SESSION_OVER_MS: u64 = 1_000;
 /// Time that a test may go on after failures have ended its run. Also the pause between two requests to interrupt it.
 pub(crate) const INTERRUPT_MS: u64 = 500;
 /// The same if the last failure still needs a check, which waits for that test. The test runs again if the check passes.
-pub(crate) const INTERRUPT_FOR_CHECK_MS: u64 = 10_000;
+pub(crate) const INTERRUPT_FOR_CHECK_MS: u64 = 2_000;
 /// Time for which a run may keep the only slot while other runs wait for it. A whole group may take longer.
 pub(crate) const SUITE_TURN_MS: u64 = 2_000;
 /// Cost of a cut that divides a group, as an equal amount of badly divided work. The group's fixtures are made twice.

@@ -5,11 +5,13 @@ A runner hands such a test back. If the test is already running, the keeper's si
 
 from __future__ import annotations
 
+from math import inf
+from time import monotonic
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from muster_pytest import urgent
+from muster_pytest import limits, urgent
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -36,6 +38,7 @@ class FailureLimit:
         self.most: int = runner.context.failures_max or 0
         self.position = 0
         self.is_listening = False
+        self.insists_at = inf
 
     def is_before(self, name: str) -> bool:
         """Whether the run ends before this test. Call before each one."""
@@ -55,8 +58,8 @@ class FailureLimit:
             return
         board, session = self.sequence.board, self.runner.session
         if "doubtful" in result:
-            # The check of a collision waits for all running tests.
-            result["interrupts"] = bool(result.get("collided")) and self.may_be_reached(board.count)
+            # Its check may wait for the running tests.
+            result["interrupts"] = self.may_be_reached(board.count)
             return
         board.note_failure(self.position)
         if (failures := board.failures_before(board.count)) >= self.most:
@@ -69,13 +72,16 @@ class FailureLimit:
         return bool(board.failures_before(position) + board.doubts(position) >= self.most)
 
     def interrupt(self, _number: int, frame: FrameType | None) -> None:
-        """Only once, so that the test can clean up."""
         runner = self.runner
-        if runner.item is None or runner.gave_way or not runner.has_others or runner.connection.is_foreign():
+        if runner.item is None or not runner.has_others or runner.connection.is_foreign() or not is_in_body(frame):
             return
+        if runner.gave_way:
+            # Subtests catch the skip, and anyio goes on waiting for its task.
+            if self.insists_at < monotonic():
+                self.insists_at = inf
+                raise KeyboardInterrupt
         # If a check passes, the test runs again, and must not find its own data then.
-        may_repeat = self.may_be_reached(self.position) and not runner.databases.has_lasting_data()
-        if (self.is_reached() or may_repeat) and is_in_body(frame):
-            runner.gave_way = True
+        elif self.is_reached() or (self.may_be_reached(self.position) and not runner.databases.has_lasting_data()):
+            runner.gave_way, self.insists_at = True, monotonic() + limits.INTERRUPTED_S
             # Plugins repeat a failure, and unittest calls no `tearDown` after a KeyboardInterrupt.
             pytest.skip("the run has ended at an earlier test")

@@ -116,6 +116,8 @@ THREADS_ASLEEP_MS = 30
 # A thread pool is busy once it has used this much processor time, and this share of the main thread's.
 POOL_BUSY_S = 0.03
 POOL_BUSY_SHARE = 0.1
+# How long a test that -x has interrupted may take to clean up. Then it gets a KeyboardInterrupt.
+INTERRUPTED_S = 3.0
 # How long processes and threads that tests left running may take to end by themselves, and then when they are told to.
 LEFT_END_S = 1.0
 # How many of them are named.

@@ -27,8 +27,7 @@ impl Keeper {
             let answer = hold.into_iter().chain(stay).chain(runner.gathers.until_ms()).chain(over);
             let answer = answer.filter(move |_| answers);
             let help = [self.recall_due_ms(runner), self.renewal_due_ms(runner, now)].into_iter().flatten();
-            let interruption = runner.interruption.map(|interruption| interruption.due_ms);
-            runner.expected_until_ms.into_iter().chain(interruption).chain(help).chain(answer)
+            runner.expected_until_ms.into_iter().chain(runner.interrupt_ms).chain(help).chain(answer)
         });
         of_runners.chain(self.runners.suites.pauses_end_ms())
     }

@@ -101,7 +101,7 @@ impl Keeper {
     }
 
     /// Returns true if a test that the check would repeat has not ended.
-    fn has_earlier_tests(&self, start: &Start, shares: bool) -> bool {
+    pub(super) fn has_earlier_tests(&self, start: &Start, shares: bool) -> bool {
         let run = run_of(start);
         let special = self.queue.iter().filter(|other| other.has_amounts && !other.isolate && run_of(other) == run);
         let mut open = self.runners_of(run).flat_map(held_by).chain(self.runners.suites.tests_of(run)).chain(special);

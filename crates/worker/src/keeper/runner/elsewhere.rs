@@ -47,7 +47,7 @@ impl Keeper {
             self.runner_is_confused(slot, now, &what);
             return Ok(());
         };
-        let is_interrupted = self.slots[slot].runner.as_ref().is_some_and(|runner| runner.interruption.is_some());
+        let is_interrupted = self.slots[slot].runner.as_ref().is_some_and(|runner| self.may_be_interrupted(runner));
         if !is_interrupted {
             self.runners.suites.limit_to_one_runner(run_of(&current.start));
         }

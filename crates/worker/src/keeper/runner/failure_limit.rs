@@ -4,36 +4,63 @@
 //! interrupt it.
 
 use muster_frameworks::runner_protocol::TestResult;
+use muster_proto::v1::Start;
 use rustix::process::Signal;
 
 use super::super::orphans::signal_all;
 use super::super::state::{Keeper, Now, Slot};
-use super::process::Interruption;
-use super::waiting::index_of;
+use super::process::Runner;
+use super::waiting::{index_of, run_of};
 use crate::limits::{INTERRUPT_FOR_CHECK_MS, INTERRUPT_MS};
+
+/// The failure with which a run has as many as it allows.
+#[derive(Clone, Copy)]
+pub(super) struct LastFailure {
+    index: u32,
+    /// False if it needs a check, which may pass.
+    is_final: bool,
+}
 
 impl Keeper {
     /// Call with each result, while its test is still in flight.
-    pub(super) fn plan_interruptions(&mut self, slot: usize, now: Now, result: &TestResult) {
+    pub(super) fn note_last_failure(&mut self, slot: usize, result: &TestResult) {
         let Some(runner) = self.slots[slot].runner.as_ref().filter(|_| result.interrupts) else { return };
         let Some(failed) = runner.current.front() else { return };
-        let (run, after) = (runner.run, index_of(&failed.start));
-        let due_ms = now.monotonic_ms + if result.doubtful { INTERRUPT_FOR_CHECK_MS } else { INTERRUPT_MS };
-        for runner in self.slots.iter_mut().filter_map(|slot| slot.runner.as_mut()).filter(|other| other.run == run) {
-            let planned = runner.interruption.get_or_insert(Interruption { due_ms, after });
-            *planned = Interruption { due_ms: due_ms.min(planned.due_ms), after: after.min(planned.after) };
+        let failure = LastFailure { index: index_of(&failed.start), is_final: !result.doubtful };
+        let known = self.runners.last_failures.entry(runner.run).or_insert(failure);
+        if !known.is_final {
+            *known = failure;
         }
+    }
+
+    /// Returns true if the runner may hand a test back because of failures, and not because it lacks a fixture.
+    pub(super) fn may_be_interrupted(&self, runner: &Runner) -> bool {
+        runner.interrupt_ms.is_some() || self.runners.last_failures.get(&runner.run).is_some_and(|last| last.is_final)
+    }
+
+    /// Returns how long the runner's test may go on; `None` if it holds up neither the end of its run nor a check.
+    fn patience_ms(&self, runner: &Runner) -> Option<u64> {
+        let last = self.runners.last_failures.get(&runner.run)?;
+        let index = index_of(&runner.current.front()?.start);
+        if last.is_final {
+            return (index > last.index).then_some(INTERRUPT_MS);
+        }
+        let checks =
+            self.queue.iter().filter(|start| run_of(start) == runner.run && self.shares_check(start).is_some());
+        let is_held_up = |first: &&Start| index_of(first) < index && !self.has_earlier_tests(first, true);
+        checks.min_by_key(|start| index_of(start)).filter(is_held_up).map(|_| INTERRUPT_FOR_CHECK_MS)
     }
 
     /// Sends the signal if that is due. It is repeated, because the test may still be in its setup.
     pub(super) fn ask_to_interrupt(&mut self, slot: usize, now: Now) {
+        let patience_ms = self.slots[slot].runner.as_ref().and_then(|runner| self.patience_ms(runner));
         let Slot { runner: Some(runner), attempt, .. } = &mut self.slots[slot] else { return };
-        let is_due = |planned: &&mut Interruption| planned.due_ms <= now.monotonic_ms;
-        let Some(planned) = runner.interruption.as_mut().filter(is_due) else { return };
-        planned.due_ms = now.monotonic_ms + INTERRUPT_MS;
-        let is_later = runner.current.front().is_some_and(|test| index_of(&test.start) > planned.after);
-        if let Some(process) = attempt.as_ref().filter(|process| is_later && process.root_is_alive()) {
-            signal_all(&[process.pid], Signal::URG);
+        runner.interrupt_ms = patience_ms.map(|ms| runner.interrupt_ms.unwrap_or(u64::MAX).min(now.monotonic_ms + ms));
+        if runner.interrupt_ms.is_some_and(|due_ms| due_ms <= now.monotonic_ms) {
+            runner.interrupt_ms = Some(now.monotonic_ms + INTERRUPT_MS);
+            if let Some(process) = attempt.as_ref().filter(|process| process.root_is_alive()) {
+                signal_all(&[process.pid], Signal::URG);
+            }
         }
     }
 }

@@ -71,6 +71,8 @@ pub(super) struct Runners {
     doubtful: BTreeMap<(u64, u64), order::Check>,
     /// Runs that a failure in doubt may end.
     stop_early: BTreeSet<u64>,
+    /// By run: the failure with which it has as many as it allows.
+    last_failures: BTreeMap<u64, failure_limit::LastFailure>,
     /// Runs in which some tests must not run beside others.
     with_locks: BTreeSet<u64>,
     checked: doubt::Checked,
@@ -123,6 +125,7 @@ impl Runners {
         self.suites.forget(run);
         self.drained.remove(&run);
         self.stop_early.remove(&run);
+        self.last_failures.remove(&run);
         self.with_locks.remove(&run);
         self.suspects.forget(run);
         self.killed.forget(run);

@@ -163,8 +163,8 @@ pub(crate) struct Runner {
     pub(super) recalled: bool,
     /// Tokens of handed-over tests that the coordinator wants for another worker.
     pub(super) wanted_back: BTreeSet<u64>,
-    /// `None` unless failures have ended the run, or may do so after a check.
-    pub(super) interruption: Option<Interruption>,
+    /// Time of the next request to interrupt its test, on the monotonic clock; `None` if that holds up nothing.
+    pub(super) interrupt_ms: Option<u64>,
     /// True if a new process could not replace the runner cheaply.
     pub(super) keeps_process: bool,
     /// True if it has a database or server that the suite shares, and has taken it before other tests needed it.
@@ -283,15 +283,6 @@ pub(super) struct Stuck {
     pub(super) failed_server: Option<(u64, u64)>,
     /// Reason for which the runner was stopped.
     pub(super) sign: Option<Sign>,
-}
-
-/// The requests to interrupt the test of one runner.
-#[derive(Clone, Copy)]
-pub(super) struct Interruption {
-    /// Time of the next one, on the monotonic clock.
-    pub(super) due_ms: u64,
-    /// Index of the test that has failed. Earlier tests finish.
-    pub(super) after: u32,
 }
 
 /// The first test of a runner's latest group. Its time includes the setup of what the group shares.

@@ -103,7 +103,7 @@ impl Keeper {
                 return self.belongs_elsewhere(slot, now, &result);
             }
             Some(RunnerMessage::Result(result)) => {
-                self.plan_interruptions(slot, now, &result);
+                self.note_last_failure(slot, &result);
                 self.test_ended(slot, now, &result)?;
                 if result.doubtful && self.slots[slot].runner.as_ref().is_some_and(|runner| self.is_whole(runner.run)) {
                     // The check needs a new process, and the suite can only have one.
