@@ -65,8 +65,8 @@ def is_taken(error: BaseException) -> bool:
 def is_from_outside(error: BaseException) -> bool:
     """Whether a file, a port or a database has refused something."""
     if isinstance(error, OSError):
-        # No other test can make a host unknown.
-        return error.errno is not None and not isinstance(error, _UnknownHost)
+        # No other test can make a host unknown, or a network unreachable.
+        return error.errno not in (None, errno.ENETUNREACH, errno.EHOSTUNREACH) and not isinstance(error, _UnknownHost)
     return any(kind.__name__ in DATABASE_ERRORS for kind in type(error).__mro__)
 
 

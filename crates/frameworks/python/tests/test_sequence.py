@@ -122,11 +122,12 @@ def test_an_unknown_host_is_no_collision(suite, keeper):
         test_a="""
         import errno, socket
         def test_0(): raise socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
-        def test_1(): raise OSError(errno.ECONNREFUSED, "Connection refused")
+        def test_1(): raise OSError(errno.ENETUNREACH, "Network is unreachable")
+        def test_2(): raise OSError(errno.ECONNREFUSED, "Connection refused")
         """
     )
     names = keeper.load()
-    assert [result.get("doubtful") for result in keeper.fork(0, 2).run(*names)] == [None, True]
+    assert [result.get("doubtful") for result in keeper.fork(0, 2).run(*names)] == [None, None, True]
 
 
 def test_a_failure_behind_later_tests_is_doubtful(suite, keeper):
