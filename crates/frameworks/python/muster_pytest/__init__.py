@@ -80,7 +80,7 @@ run: tests may have changed either.
     tree.py         ... and the files that are searched for that
     teardowns.py    ... and teardowns of fixtures whose tests were divided
     stops.py        ... and tests that stop their session
-    failure_limit.py  tests behind the end of a run with -x
+    failure_limit.py tests behind the end of a run with -x
     urgent.py       ... and the signal that interrupts them
     skips.py        which skips are checked
     gaps.py         ... and which after a kill

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from muster_pytest import limits, urgent
+from muster_pytest import limits, urgent, wire
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -23,8 +23,11 @@ AROUND_BODY = frozenset(("pytest_fixture_setup", "_callSetUp", "_callTearDown", 
 
 
 def is_in_body(frame: FrameType | None) -> bool:
+    """False also in the middle of a message to or from the keeper."""
     names = set()
     while frame is not None:
+        if frame.f_globals is vars(wire):
+            return False
         names.add(frame.f_code.co_name)
         frame = frame.f_back
     return "pytest_runtest_call" in names and not names & AROUND_BODY
