@@ -305,15 +305,16 @@ fn runner_killed_outside_a_test_is_no_failure() {
 
 #[test]
 fn runner_killed_before_it_connects_holds_up_nothing() {
+    // `os.register_at_fork` would keep muster from forking.
     let conftest = "\
-import os
+import os, posix
 forks = []
 def in_child():
     forks.append(1)
     if len(forks) == 2 and not os.path.exists('died'):
         open('died', 'w').close()
         os.kill(os.getpid(), 9)
-os.register_at_fork(after_in_child=in_child)
+posix.register_at_fork(after_in_child=in_child)
 ";
     let text = "def test_a(): pass\ndef test_b(): pass\n";
     let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", text)]) else { return };
