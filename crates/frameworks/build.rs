@@ -24,10 +24,14 @@ bytecode.write_first(sys.argv[1])
 fn main() {
     let home = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo says it")).join("python");
     let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo says it"));
-    println!("cargo::rerun-if-changed={}", home.join(PACKAGE).display());
     println!("cargo::rerun-if-env-changed={PYTHON_VARIABLE}");
     let (sources, compiled) = (files(&home, Path::new(PACKAGE)), out.join("bytecode"));
-    let sources = sources.into_iter().filter(|path| path.extension().is_some_and(|own| own == "py")).collect();
+    let sources: Vec<PathBuf> =
+        sources.into_iter().filter(|path| path.extension().is_some_and(|own| own == "py")).collect();
+    // Not the directory: tests write bytecode there. A new module is noticed by its line in `__init__.py`.
+    for source in &sources {
+        println!("cargo::rerun-if-changed={}", home.join(source).display());
+    }
     compile(&home, &compiled);
     let bytecode = files(&compiled, Path::new(""));
     let mut text = String::from("const FILES: &[(&str, &[u8])] = &[\n");
