@@ -3,7 +3,7 @@
 use crate::support::suite::Suite;
 
 const WAITS: &str = "\
-import os, select, time, unittest, pytest
+import os, select, signal, time, unittest, pytest
 
 def note(name):
     with open(name.encode(), 'a') as file: print(file=file)
@@ -54,9 +54,8 @@ fn setup_is_not_interrupted() {
 class TestSlow(unittest.TestCase):
     def setUp(self):
         note('begun')
-        wait_for('failed')
-        # Longer than muster waits before it interrupts a test.
-        time.sleep(2)
+        # Until muster asks to interrupt the test.
+        signal.pause()
         note('ready')
 
     def tearDown(self):
@@ -96,9 +95,8 @@ fn later_failure_is_not_reported() {
 @pytest.fixture
 def late():
     note('begun')
-    wait_for('failed')
-    # The first failure counts a moment after its test has ended.
-    time.sleep(2)
+    # Until muster asks to interrupt the test. The first failure counts by then.
+    signal.pause()
     assert False
 
 def test_fails_too(late): pass
