@@ -132,7 +132,7 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
         for path in (report, *at.glob("orders*"), *home.glob(".orders*")):
             shutil.rmtree(path, ignore_errors=True)
             path.unlink(missing_ok=True)
-        argv = [args.muster, "run", f"--slots={slots}", "--python", str(python), f"--junit={report}"]
+        argv = [args.muster, "run", f"--slots={slots}", f"--head-start={seed % 2 * 500}ms", "--python", str(python), f"--junit={report}"]
         ended = measured.run(argv, at, env, home / f"{name}.log", LIMIT_S)
         differences = results.differences((expected, expected), results.of_junit(report))
         if differences or ended.code != plain.code:

@@ -47,7 +47,7 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
     write(at, habits, chance)
     slots, options = chance.choice(SLOTS), chance.choice(OPTIONS).split()
     on_worker = ["env", f"SLOTS={slots}", str(suites.ON_CLUSTER), str(home / "cluster"), "1", args.muster, "run"]
-    run = on_worker if args.cluster else [args.muster, "run", f"--slots={slots}"]
+    run = on_worker if args.cluster else [args.muster, "run", f"--slots={slots}", f"--head-start={seed % 2 * 500}ms"]
     env = common.without("PYTEST_", "PYTHON")
     env |= {"XDG_STATE_HOME": str(home / "state"), "FIRST_PORT": str(FIRST_PORT), "DATABASE": str(home / "users.db")}
     plain = measured.run([str(python), "-m", "pytest", f"--junitxml={report}"], at, env, home / "pytest.log", LIMIT_S)

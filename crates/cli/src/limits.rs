@@ -32,7 +32,7 @@ pub(crate) const PROJECTS_LOOKED_AT_MAX: usize = 10_000;
 /// moved.
 pub(crate) const GONE_PROJECT_KEPT: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// Longest total time of all tests for which they run in one process. Dividing them takes about half of this time.
+/// Longest total time of all tests for which they run in one process, even without a head start.
 pub(crate) const QUICK_TASK_TIME_US_MAX: u64 = 250_000;
 /// Number of runs that are searched for one of the same command, newest first.
 pub(crate) const QUICK_RUNS_LOOKED_AT: u32 = 20;

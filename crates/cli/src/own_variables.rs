@@ -9,7 +9,7 @@ use muster_input::setting;
 use crate::exit_code::Failure;
 
 /// Names of all variables that are settings. Muster sets other variables with similar names for the tests that it runs.
-const NAMES: [&str; 27] = [
+const NAMES: [&str; 28] = [
     "MUSTER_ADVERTISE",
     "MUSTER_ALLOW_HOST",
     "MUSTER_BACKUP_STORE",
@@ -21,6 +21,7 @@ const NAMES: [&str; 27] = [
     "MUSTER_ELECTION_TIMEOUT_MAX",
     "MUSTER_ELECTION_TIMEOUT_MIN",
     "MUSTER_ENABLE_REDUNDANCY",
+    "MUSTER_HEAD_START",
     "MUSTER_HEARTBEAT_INTERVAL",
     "MUSTER_INSECURE",
     "MUSTER_LEADER_SITE",

@@ -29,6 +29,7 @@ mod pytest_crashes;
 mod pytest_exit;
 mod pytest_fixtures;
 mod pytest_hangs;
+mod pytest_head_start;
 mod pytest_hooks;
 mod pytest_junit;
 mod pytest_launch;

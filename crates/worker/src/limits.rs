@@ -135,6 +135,8 @@ pub(crate) const STRETCH_RENEWAL_US: u64 = 100_000;
 pub(crate) const CATCH_UP_US_MAX: u64 = 5_000_000;
 /// Time that a test may hold up those behind it in its runner, if another slot could run them.
 pub(crate) const RECALL_MS: u64 = 30;
+/// Part of a head start that always passes before other slots join, however slow the first tests are.
+pub(crate) const HEAD_START_WARM_UP_PERCENT: u64 = 40;
 /// Number of failures of a file that checks in the listed order must confirm before further ones are final at once.
 pub(crate) const CHECKED_FAILURES_MAX: u32 = 20;
 /// Number of a run's crashes out of the listed order that are reported before their check.

@@ -1,9 +1,11 @@
 //! Arguments of `run` for pytest.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use muster_frameworks::pytest::GroupBy;
+use muster_input::duration;
 
 /// Help heading of these options. Each option names it, because a heading set for all would also apply to later
 /// options.
@@ -26,6 +28,13 @@ pub(crate) struct PytestArgs {
     /// No test depends on another: divide classes, and do not check failures in pytest's order
     #[arg(long, help_heading = HEADING, conflicts_with_all = ["cmds", "each"])]
     pub(crate) independent: bool,
+    /// Run the tests in one process if they take less than this in total
+    ///
+    /// Without an earlier run, a small suite begins in one slot. The others join as soon as it seems to take longer.
+    /// With 0, all slots begin at once.
+    #[arg(long, help_heading = HEADING, value_name = "DUR", value_parser = duration::parse_or_zero)]
+    #[arg(env = "MUSTER_HEAD_START", default_value = "500ms")]
+    pub(crate) head_start: Duration,
     /// Load the suite in each process, instead of forking processes from one that has loaded it
     #[arg(long, help_heading = HEADING, conflicts_with_all = ["cmds", "each"])]
     pub(crate) no_fork: bool,

@@ -100,6 +100,8 @@ impl Sandbox {
         let mut command = Command::new(MUSTER);
         command.args(args).current_dir(self.dir.path()).env_clear().stdin(Stdio::null());
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("HOME", self.dir.path());
+        // Most suites here are quick, and their tests are about what happens when they are divided.
+        command.env("MUSTER_HEAD_START", "0");
         command
     }
 

@@ -76,6 +76,12 @@ class Checks:
             plugin: Any = self.config.pluginmanager.get_plugin("muster")
             plugin.watch.opened.note_own(descriptor)
 
+    def has_company(self) -> bool:
+        """Whether other tests may have run beside the last one."""
+        sequence = self.sequence
+        is_ahead = self.context.head_start_ms and self.repairs.directory and sequence.is_in_order()
+        return self.context.slots > 1 and not (is_ahead and not sequence.board.has_begun_after(sequence.last))
+
     def is_forgotten(self, entry: Entry) -> bool:
         """Whether the test has failed before a kill, and now comes without its check."""
         return not entry.get("in_order") and bool(self.sequence.board.doubted[self.sequence.positions[entry["item"]]])

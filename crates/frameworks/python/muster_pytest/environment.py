@@ -27,6 +27,7 @@ PRIVATE = (
     "MUSTER_NO_FORK",
     "MUSTER_INDEPENDENT",
     "MUSTER_TEST_MS",
+    "MUSTER_HEAD_START_MS",
     "MUSTER_LIST_SHAPE",
     "MUSTER_BUNDLE",
     "MUSTER_BUNDLES",
@@ -74,6 +75,8 @@ class Context:
         self.independent = bool(given.get("MUSTER_INDEPENDENT"))
         # How long all tests took together in the last run; 0 if that is not known.
         self.test_s = int(given.get("MUSTER_TEST_MS") or 0) / 1000
+        # For up to this time, only the first runner gets tests.
+        self.head_start_ms = int(given.get("MUSTER_HEAD_START_MS") or 0) if self.role == "template" else 0
         self.list_shape = given.get("MUSTER_LIST_SHAPE", "")
         # Whether the template writes a bundle of its reports.
         self.bundles = bool(given.get("MUSTER_BUNDLE")) and self.role in ("template", "runner")

@@ -10,6 +10,7 @@ import warnings
 import weakref
 from collections.abc import Iterator
 from time import monotonic
+from typing import Any
 
 from muster_pytest import capture, limits, native, threads
 from muster_pytest.heap import Heap
@@ -80,6 +81,11 @@ def reason_against(watch):
 def is_quicker_alone(context, began: float) -> bool:
     """Whether loading the suite again in each slot would take longer than the slots can save."""
     return 0 < context.test_s * (1 - 1 / context.slots) < monotonic() - began
+
+
+def wants_head_start(processes: object, context: Any, tests: int) -> bool:
+    """False if the user asks for parallel tests, or if there are too many to end in time."""
+    return not (processes or context.independent) and tests * limits.QUICK_TEST_MS <= context.head_start_ms
 
 
 def handles_children() -> bool:

@@ -165,3 +165,5 @@ BOTTLENECK_SHARE = 0.5
 HANDOVER_LOOK_MS = 10
 # Pause between two looks for threads and connections while the suite is loaded, as a multiple of the time of one.
 EARLY_LOOK_PAUSES = 200
+# A suite gets no head start if it would be too slow with this time for each test.
+QUICK_TEST_MS = 2

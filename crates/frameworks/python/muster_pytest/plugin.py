@@ -370,6 +370,8 @@ class Plugin:
                 handover.leave_workers(session.config, self.context)
         if why:
             handover.leave_tests(session.config, self.context, [*self.listing.tests])
+        if not forking.wants_head_start(self.wishes.processes, self.context, len(self.listing.tests)):
+            self.context.head_start_ms = 0
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
         self.template.finished = self.loops.reports if looped else None
         runner = self.template.serve(why, self.whole, self.watch.opened, self.finalizers)

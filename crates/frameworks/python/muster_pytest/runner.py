@@ -321,7 +321,7 @@ class Runner:
         self.reports = self.checks.reports_that_count(item, self.reports)
         result = outcome.result_of(item, self.reports, self.places)
         self.checks.had_data = self.databases.order.would_spoil_check()
-        has_company = self.context.slots > 1 and not self.databases.order.is_alone()
+        has_company = self.checks.has_company() and not self.databases.order.is_alone()
         collided = elsewhere.may_have_collided(self.reports) and has_company
         self.checks.is_timed = timing.is_noted(self.reports) and has_company and not self.checks.had_data
         has_contact = contacts.is_noted(self.reports) and has_company and not self.checks.had_data

@@ -85,6 +85,10 @@ class Scoreboard:
     def have_ended_before(self, position: int) -> bool:
         return min(self.seconds[:position], default=1) > 0
 
+    def has_begun_after(self, position: int) -> bool:
+        later = self.seconds[position + 1 :].tobytes()
+        return later != bytes(len(later))
+
     def running_before(self, position: int) -> int:
         return sum(map(self.is_running, range(position)))
 

@@ -37,6 +37,7 @@ class Template:
     def serve(self, why, whole, opened, finalizers):
         """Until `finish`; None then. In a forked process, and in one that is to run the `whole` suite: its runner."""
         limit = {"runners_max": self.context.runners_max} if self.context.runners_max else {}
+        limit |= {"head_start_ms": self.context.head_start_ms} if self.context.head_start_ms else {}
         if whole:
             self.connection.send({"type": "ready", "fork": False, "whole": True, "why": ""})
         elif why:

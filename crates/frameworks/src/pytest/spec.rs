@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use std::time::Duration;
 
 use muster_proto::Bytes;
 use muster_proto::session_end::{BUNDLE_VARIABLE, CAN_FAIL_VARIABLE, REWRITES_VARIABLE};
@@ -93,6 +94,11 @@ pub fn run_in_one_process(spec: &mut RunnerSpec) {
 /// Tells the suite how long its tests took last time. If it cannot be forked, it weighs that against loading again.
 pub fn expect_test_time(spec: &mut RunnerSpec, us: u64) {
     spec.env.push(EnvVar { key: "MUSTER_TEST_MS".into(), value: (us / 1_000).to_string().into() });
+}
+
+/// Lets a small suite begin in one runner, for up to this time.
+pub fn allow_head_start(spec: &mut RunnerSpec, time: Duration) {
+    spec.env.push(EnvVar { key: "MUSTER_HEAD_START_MS".into(), value: time.as_millis().to_string().into() });
 }
 
 /// Notes whether nobody has chosen the number of slots. Then pytest-xdist's `-n` does.

@@ -31,6 +31,9 @@ pub enum RunnerMessage {
         /// Number of runners that the suite allows at once, if it has a limit.
         #[serde(default, skip_serializing_if = "is_default")]
         runners_max: Option<NonZeroUsize>,
+        /// The first runner gets all tests as long as it seems to end them within this time; 0 = no head start.
+        #[serde(default, skip_serializing_if = "is_default")]
+        head_start_ms: u64,
     },
     /// A template has forked a runner, which may not have connected yet.
     Forked {

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use futures::future::OptionFuture;
 use muster_frameworks::pytest::listing::{Done, Header, Listing};
@@ -32,6 +32,7 @@ pub(crate) struct Request {
     /// Source of the interpreter, such as `.venv`. `None` if a worker finds it.
     found: Option<PathBuf>,
     group_by: GroupBy,
+    head_start: Duration,
 }
 
 impl Request {
@@ -40,14 +41,14 @@ impl Request {
         let found = suite::find(args, place)?;
         let options = suite::options(args, place, &found);
         let found = found.interpreter.map(|interpreter| interpreter.found.into());
-        Ok((Self { found, group_by: args.pytest.group_by.into() }, options))
+        Ok((Self { found, group_by: args.pytest.group_by.into(), head_start: args.pytest.head_start }, options))
     }
 }
 
 /// Lists the tests of a run, and adds the suite's own settings to the options of a new run.
 pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -> Result<Selected, Failure> {
     let in_copy = draft.copies_files();
-    let collected = load(draft).await?;
+    let collected = load(draft, request.head_start).await?;
     let (Listing { header, items, .. }, options) = (&collected.listing, draft.options().clone());
     let done = accept(draft.follow().await?, &collected.listing, &options).await?;
     let group_by = match header.one_process.is_empty() {
@@ -117,7 +118,7 @@ fn written(header: &Header, options: &RunOptions, root: &Path) -> Vec<PathBuf> {
 }
 
 /// Has the suite loaded, with the environment and files that its tests will have.
-async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
+async fn load(draft: &mut Draft<'_>, head_start: Duration) -> Result<Collected, Failure> {
     let on_worker = draft.options().runner.as_ref().is_some_and(|spec| spec.listed_by_worker);
     let installing = OptionFuture::from((!on_worker).then(|| install_plugin(&draft.context.place)));
     let (entry, follow) = tokio::join!(installing, draft.follow());
@@ -146,7 +147,7 @@ async fn load(draft: &mut Draft<'_>) -> Result<Collected, Failure> {
     let follow = draft.follow().await?;
     let mut context = context_of(&follow.run_id, &options);
     if let Some(runner) = context.runner.as_mut().filter(|_| is_new_here) {
-        quick::advise(&follow.session, &options, runner).await;
+        quick::advise(&follow.session, &options, runner, head_start).await;
     }
     if let (Some(runner), Some(entry)) = (&mut context.runner, entry) {
         pytest::fill_in(&mut runner.argv, &entry);

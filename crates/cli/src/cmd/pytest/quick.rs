@@ -1,21 +1,24 @@
 //! Detects suites that are so quick that a second process would cost more time than it saves.
 
+use std::time::Duration;
+
 use muster_frameworks::pytest;
 use muster_proto::v1::{ListRunsRequest, RunOptions, RunSummary, RunnerSpec, Verdict};
 
 use crate::host::Session;
 use crate::limits::{QUICK_RUNS_LOOKED_AT, QUICK_TASK_TIME_US_MAX};
 
-/// Has all tests run in the process that loads them, if the same command took almost no time here before.
-pub(super) async fn advise(session: &Session, options: &RunOptions, runner: &mut RunnerSpec) {
+/// Has all tests run in the process that loads them, if the same command took almost no time here before. Without
+/// such a run, the first runner gets a head start.
+pub(super) async fn advise(session: &Session, options: &RunOptions, runner: &mut RunnerSpec, head_start: Duration) {
     let newest = ListRunsRequest { limit: QUICK_RUNS_LOOKED_AT, live_only: false };
     // If this fails, the next request fails too, and that error is reported.
     let Ok(client) = session.client().await else { return };
     let runs = client.list(newest).await.map(|reply| reply.runs).unwrap_or_default();
     match runs.iter().find(|run| is_same(run, options)) {
-        Some(run) if was_quick(run) => pytest::run_in_one_process(runner),
+        Some(run) if was_quick(run, head_start) => pytest::run_in_one_process(runner),
         Some(run) if is_typical(run) => pytest::expect_test_time(runner, run.task_time_us),
-        _ => {}
+        _ => pytest::allow_head_start(runner, head_start),
     }
 }
 
@@ -32,8 +35,9 @@ fn is_typical(run: &RunSummary) -> bool {
     run.verdict() != Verdict::Cancelled && ledger.crashed == 0 && ledger.cancelled == 0
 }
 
-fn was_quick(run: &RunSummary) -> bool {
-    is_typical(run) && run.task_time_us <= QUICK_TASK_TIME_US_MAX
+fn was_quick(run: &RunSummary, head_start: Duration) -> bool {
+    is_typical(run)
+        && (run.task_time_us <= QUICK_TASK_TIME_US_MAX || Duration::from_micros(run.task_time_us) <= head_start)
 }
 
 #[cfg(test)]
@@ -64,6 +68,8 @@ mod tests {
             ..RunSummary::default()
         };
         let most = QUICK_TASK_TIME_US_MAX;
-        assert_eq!([run(most, 0), run(most + 1, 0), run(0, 1)].each_ref().map(was_quick), [true, false, false]);
+        let quick = |head_start| [run(most, 0), run(most + 1, 0), run(0, 1)].map(|run| was_quick(&run, head_start));
+        assert_eq!(quick(Duration::ZERO), [true, false, false]);
+        assert_eq!(quick(Duration::from_secs(1)), [true, true, false]);
     }
 }

@@ -31,6 +31,20 @@ pub(super) struct Suite {
     gap_until_ms: Option<u64>,
     /// True once such a wait was in vain.
     skips_gaps: bool,
+    pub(super) head_start: Option<HeadStart>,
+}
+
+/// The time in which the first runner of a suite is the only one that gets tests.
+#[derive(Clone, Copy)]
+pub(super) struct HeadStart {
+    /// Id of that runner.
+    pub(super) runner: u64,
+    /// The time in which it must be able to end all tests.
+    pub(super) total_ms: u64,
+    /// Time of its first test, on the monotonic clock.
+    pub(super) began_ms: Option<u64>,
+    /// True once other runners get tests. The first one still ends the groups that it has begun.
+    pub(super) is_over: bool,
 }
 
 struct WholeGroup {

@@ -26,7 +26,8 @@ impl Keeper {
             let over = runner.session_over_ms.filter(|_| left).map(|since_ms| since_ms + SESSION_OVER_MS);
             let answer = hold.into_iter().chain(stay).chain(runner.gathers.until_ms()).chain(over);
             let answer = answer.filter(move |_| answers);
-            let help = [self.recall_due_ms(runner), self.renewal_due_ms(runner, now)].into_iter().flatten();
+            let help = [self.recall_due_ms(runner), self.renewal_due_ms(runner, now), self.head_start_due_ms(runner)];
+            let help = help.into_iter().flatten();
             runner.expected_until_ms.into_iter().chain(runner.interrupt_ms).chain(help).chain(answer)
         });
         of_runners.chain(self.runners.suites.pauses_end_ms())
@@ -35,6 +36,7 @@ impl Keeper {
     /// Handles runners that have not connected in time, or that hold up tests.
     pub(in crate::keeper) fn enforce_runners(&mut self, now: Now) -> io::Result<()> {
         self.runners.suites.end_pauses(now.monotonic_ms);
+        self.review_head_starts(now);
         for slot in 0..self.slots.len() {
             let Some(runner) = &self.slots[slot].runner else { continue };
             if runner.expected_until_ms.is_some_and(|until| until <= now.monotonic_ms) {

@@ -44,7 +44,7 @@ impl Keeper {
     /// Returns true if the runner gets its tests in the listed order. So does the last one after refusals.
     pub(super) fn keeps_order(&self, runner: &Runner) -> bool {
         let is_last = || self.suite_runners(runner.run, None).all(|other| other.id == runner.id);
-        runner.has_database || (self.needs_one_runner(runner.run) && is_last())
+        runner.has_database || self.has_head_start(runner) || (self.needs_one_runner(runner.run) && is_last())
     }
 
     /// Returns true if other runners may still hand tests to this one. Until then, it must not drop its tables.

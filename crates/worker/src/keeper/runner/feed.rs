@@ -286,7 +286,9 @@ impl Keeper {
     pub(in super::super) fn make_suite_runner(&mut self, slot: usize, run: u64, now: Now) -> io::Result<()> {
         let needs = Needs { slots: 1, gpus: 0 };
         self.runners.suites.count_runner(run);
-        self.make_runner_for(slot, Purpose { run, needs, group: None, alone: None }, now)
+        self.make_runner_for(slot, Purpose { run, needs, group: None, alone: None }, now)?;
+        self.begin_head_start(slot);
+        Ok(())
     }
 
     fn make_runner_for(&mut self, slot: usize, purpose: Purpose, now: Now) -> io::Result<()> {

@@ -14,6 +14,11 @@ fn first_from(waiting: &Waiting, from: u64) -> Option<u64> {
     heads(waiting, from).take_while(|place| is_begun(*place)).chain(free).min_by_key(|place| index_at(*place))
 }
 
+/// Returns the next position in each whole group that was begun before the first free test.
+pub(super) fn begun(waiting: &Waiting) -> impl Iterator<Item = u64> {
+    heads(waiting, 0).take_while(|place| is_begun(*place))
+}
+
 /// Returns the first position that is not in the middle of a whole group.
 pub(super) fn first_free(waiting: &Waiting) -> Option<u64> {
     heads(waiting, 0).find(|place| !is_begun(*place))

@@ -5,9 +5,8 @@ use super::super::state::Keeper;
 impl Keeper {
     /// Returns the number of runners that the run may have at once.
     pub(super) fn runners_max(&self, run: u64) -> usize {
-        let context = self.contexts.get(&run).and_then(Option::as_ref);
-        let template = context.and_then(|context| self.runners.templates.get(&context.told().run_id));
-        template.and_then(|template| template.runners_max).map_or(usize::MAX, usize::from).min(self.slots.len())
+        let limit = self.loaded_by(run).and_then(|template| template.runners_max);
+        limit.map_or(usize::MAX, usize::from).min(self.slots.len())
     }
 
     /// Returns true if only the suite's own limit forbids another runner.

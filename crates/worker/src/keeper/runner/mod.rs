@@ -21,6 +21,7 @@ mod feed;
 mod front;
 mod gap;
 mod hangs;
+mod head_start;
 mod hub;
 mod interrupted;
 mod killed;

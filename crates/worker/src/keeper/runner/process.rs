@@ -72,6 +72,8 @@ pub(crate) struct Template {
     pub(super) early: Vec<Early>,
     /// The suite's own limit of runners at once.
     pub(super) runners_max: Option<NonZeroUsize>,
+    /// The head start of its first runner; 0 = none.
+    pub(super) head_start_ms: u64,
 }
 
 /// A runner without a slot.

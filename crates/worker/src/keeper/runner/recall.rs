@@ -25,7 +25,7 @@ impl Keeper {
             // No other runner has run the earlier tests.
             return None;
         }
-        let may_grow = !self.is_at_limit(runner.run);
+        let may_grow = !self.is_at_limit(runner.run) && !self.delays_runners(runner.run);
         let is_idle = |slot: &Slot| (slot.is_free() && may_grow) || slot.runner.as_ref().is_some_and(Runner::is_free);
         let helps =
             (self.is_near_the_end(runner.run) || !runner.wanted_back.is_empty() || self.slots.iter().any(is_idle))

@@ -106,8 +106,9 @@ impl Keeper {
             return true;
         }
         let takes = runner.takes as usize;
+        let must_wait = over.is_some() || self.runners.suites.is_paused(run) || self.waits_for_head_start(runner);
         self.end_ordered_part(slot);
-        let (yields, must_wait) = (self.yields(slot, now), over.is_some() || self.runners.suites.is_paused(run));
+        let yields = self.yields(slot, now);
         if !yields && !must_wait && self.catch_up(slot, now) {
             return true;
         }
@@ -170,7 +171,7 @@ impl Keeper {
         let Some(suite) = self.runners.suites.known.get(&runner.run) else { return false };
         let is_rare = suite.runners <= QUICK_RENEWALS_PER_SLOT * self.runners_max(runner.run)
             || runner.since_ms + SUITE_TURN_MS <= now.monotonic_ms;
-        is_rare && !runner.keeps_process && !runner.has_database && !suite.one_runner
+        is_rare && !runner.keeps_process && !runner.has_database && !suite.one_runner && !self.has_head_start(runner)
     }
 
     /// Returns the position of the first waiting test after the runner's last one.
@@ -352,6 +353,9 @@ impl Keeper {
             return stands.is_empty();
         }
         let Some(suite) = self.runners.suites.known.get(&run).filter(|_| !self.is_whole(run)) else { return false };
+        if self.delays_runners(run) {
+            return false;
+        }
         let coming = stands.iter().filter(|stand| stand.at.is_none()).count();
         if coming > 0 {
             return stretch::has_parts(&suite.waiting, self.pace(run), coming + 1);
@@ -361,9 +365,12 @@ impl Keeper {
 
     /// Returns true if the process that loaded the suite runs all of it.
     pub(super) fn is_whole(&self, run: u64) -> bool {
-        let context = self.contexts.get(&run).and_then(Option::as_ref);
-        let template = context.and_then(|context| self.runners.templates.get(&context.told().run_id));
-        template.is_some_and(Template::is_whole)
+        self.loaded_by(run).is_some_and(Template::is_whole)
+    }
+
+    /// Returns the run's template, without starting one.
+    pub(super) fn loaded_by(&self, run: u64) -> Option<&Template> {
+        self.runners.templates.get(&self.contexts.get(&run)?.as_ref()?.told().run_id)
     }
 
     /// Returns all waiting attempts to the coordinator, because this worker no longer holds their leases.

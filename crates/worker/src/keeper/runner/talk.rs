@@ -55,14 +55,14 @@ impl Keeper {
                 let run_id = template.context.told().run_id.clone();
                 self.spawn_early(&run_id, runners_max, now);
             }
-            Some(RunnerMessage::Ready { fork, whole, why, runners_max }) => {
+            Some(RunnerMessage::Ready { fork, whole, why, runners_max, head_start_ms }) => {
                 let runners = match (whole, fork) {
                     (true, _) => Origin::Template,
                     (false, true) => Origin::Forked,
                     (false, false) => Origin::Spawned,
                 };
                 template.stage = Stage::Ready { runners };
-                template.runners_max = runners_max;
+                (template.runners_max, template.head_start_ms) = (runners_max, head_start_ms);
                 if runners != Origin::Spawned {
                     template.kill_early(now);
                 }

@@ -71,6 +71,7 @@ impl Keeper {
             second_load: Default::default(),
             early: Vec::new(),
             runners_max: None,
+            head_start_ms: 0,
         };
         let spec = run.runner.clone().unwrap_or_default();
         if !spec.programs.is_empty() {

@@ -1,0 +1,65 @@
+//! A small suite begins in one slot.
+
+use crate::support::suite::Suite;
+
+const NOTES: &str = "\
+import os, time, pytest
+
+@pytest.fixture(autouse=True)
+def note(request):
+    with open('log', 'a') as file: print(request.node.name, os.getpid(), file=file)
+    while request.node.name == 'test_SLOW' and 'test_e' not in open('log').read(): time.sleep(0.01)
+";
+
+/// The first and the third file are one group. The `slow` test waits for the last one, which runs `last`.
+fn suite(slow: &str, last: &str) -> Option<Suite> {
+    let grouped = |name: &str| format!("import pytest\n@pytest.mark.xdist_group('g')\ndef test_{name}(): pass\n");
+    Suite::new(&[
+        ("conftest.py", &NOTES.replace("SLOW", slow)),
+        ("test_a.py", &grouped("a")),
+        ("test_b.py", "import mimetypes\ndef test_b(): mimetypes.add_type('a/b', '.ours')\n"),
+        ("test_c.py", &grouped("c")),
+        ("test_d.py", "def test_d(): pass\n"),
+        ("test_e.py", &format!("import mimetypes\ndef test_e(): {last}\n")),
+    ])
+}
+
+/// Returns the tests that have run in the process of the first one.
+fn of_first_process(suite: &Suite) -> Vec<String> {
+    let log = suite.sandbox.read("log");
+    let lines: Vec<_> = log.lines().filter_map(|line| line.strip_prefix("test_")?.split_once(' ')).collect();
+    lines.iter().filter(|line| line.1 == lines[0].1).map(|line| line.0.to_owned()).collect()
+}
+
+#[test]
+fn quick_suite_has_the_order_of_pytest() {
+    for more in [&[][..], &["--no-fork"]] {
+        let Some(suite) = suite("", "assert not mimetypes.guess_type('a.ours')[0]") else { return };
+        suite.muster(&[&["--slots", "2", "--head-start", "1h"], more].concat()).exits(1).says("4 passed + 1 failed");
+        assert_eq!(of_first_process(&suite), ["a", "b", "c", "d", "e"]);
+    }
+}
+
+#[test]
+fn failure_in_the_head_start_is_no_collision() {
+    let Some(suite) = suite("", "raise TimeoutError") else { return };
+    suite.muster(&["--slots", "2", "--head-start", "1h"]).exits(1).says("4 passed + 1 failed");
+    assert_eq!(suite.sandbox.read("log").lines().count(), 5);
+}
+
+#[test]
+fn slots_join_a_slow_suite_and_spare_its_groups() {
+    for slow in ["a", "b"] {
+        let Some(suite) = suite(slow, "pass") else { return };
+        suite.muster(&["--slots", "3", "--head-start", "500ms"]).exits(0).says("5 selected = 5 passed");
+        assert!(of_first_process(&suite).contains(&"c".to_owned()), "{}", suite.sandbox.read("log"));
+    }
+}
+
+#[test]
+fn parallel_tests_have_no_head_start() {
+    for more in [&["--independent"][..], &["--", "-n", "2"]] {
+        let Some(suite) = suite("b", "pass") else { return };
+        suite.muster(&[&["--slots", "2", "--head-start", "1h"], more].concat()).exits(0).says("5 passed");
+    }
+}
