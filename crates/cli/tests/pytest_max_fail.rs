@@ -70,6 +70,27 @@ class TestSlow(unittest.TestCase):
 }
 
 #[test]
+fn overdue_setup_is_interrupted() {
+    let later = "\
+@pytest.fixture
+def client(pytestconfig):
+    pytestconfig.pluginmanager.get_plugin('muster').runner.limit.overdue_at = 0
+    yield
+    note('stopped')
+
+@pytest.fixture
+def server(client):
+    note('begun')
+    time.sleep(3600)
+
+def test_hangs(server): pass
+";
+    let Some(suite) = suite(1, later) else { return };
+    suite.muster(&["--slots", "2", "--", "-x"]).exits(1).says("2 selected = 0 passed + 1 failed + 1 cancelled");
+    assert_eq!(suite.sandbox.lines("stopped").len(), 1);
+}
+
+#[test]
 fn caught_interruption_is_no_failure() {
     let later = "\
 def test_hangs():

@@ -20,16 +20,19 @@ if TYPE_CHECKING:
 
 # Functions of pytest and unittest. What an interrupted setup has started would never be torn down.
 AROUND_BODY = frozenset(("pytest_fixture_setup", "_callSetUp", "_callTearDown", "doCleanups"))
+PHASES = ("pytest_runtest_setup", "pytest_runtest_call", "pytest_runtest_teardown")
 
 
-def is_in_body(frame: FrameType | None) -> bool:
-    """False also in the middle of a message to or from the keeper."""
+def may_interrupt(frame: FrameType | None, is_overdue: bool) -> bool:
+    """True in the body of a test, and around it once that `is_overdue`. False in the middle of a message to or from the keeper."""
     names = set()
     while frame is not None:
         if frame.f_globals is vars(wire):
             return False
         names.add(frame.f_code.co_name)
         frame = frame.f_back
+    if is_overdue:
+        return not names.isdisjoint(PHASES)
     return "pytest_runtest_call" in names and not names & AROUND_BODY
 
 
@@ -41,13 +44,13 @@ class FailureLimit:
         self.most: int = runner.context.failures_max or 0
         self.position = 0
         self.is_listening = False
-        self.insists_at = inf
+        self.insists_at = self.overdue_at = inf
 
     def is_before(self, name: str) -> bool:
         """Whether the run ends before this test. Call before each one."""
         if not self.most:
             return False
-        self.position = self.sequence.positions[name]
+        self.position, self.overdue_at = self.sequence.positions[name], inf
         self.is_listening = self.is_listening or (self.runner.has_others and urgent.listen(self.interrupt))
         return self.is_reached()
 
@@ -76,7 +79,10 @@ class FailureLimit:
 
     def interrupt(self, _number: int, frame: FrameType | None) -> None:
         runner = self.runner
-        if runner.item is None or not runner.has_others or runner.connection.is_foreign() or not is_in_body(frame):
+        if runner.item is None or not runner.has_others or runner.connection.is_foreign():
+            return
+        self.overdue_at = min(self.overdue_at, monotonic() + limits.LATER_SETUP_S)
+        if not may_interrupt(frame, is_overdue=self.overdue_at < monotonic()):
             return
         if runner.gave_way:
             # Subtests catch the skip, and anyio goes on waiting for its task.
@@ -86,5 +92,7 @@ class FailureLimit:
         # If a check passes, the test runs again, and must not find its own data then.
         elif self.is_reached() or (self.may_be_reached(self.position) and not runner.databases.has_lasting_data()):
             runner.gave_way, self.insists_at = True, monotonic() + limits.INTERRUPTED_S
+            # The teardown gets its own time.
+            self.overdue_at = inf
             # Plugins repeat a failure, and unittest calls no `tearDown` after a KeyboardInterrupt.
             pytest.skip("the run has ended at an earlier test")

@@ -118,6 +118,8 @@ POOL_BUSY_S = 0.03
 POOL_BUSY_SHARE = 0.1
 # How long a test that -x has interrupted may take to clean up. Then it gets a KeyboardInterrupt.
 INTERRUPTED_S = 3.0
+# How long -x waits for the setup or teardown of such a test. Interrupting one may leave a container or a database behind.
+LATER_SETUP_S = 60.0
 # How long processes and threads that tests left running may take to end by themselves, and then when they are told to.
 LEFT_END_S = 1.0
 # How many of them are named.
