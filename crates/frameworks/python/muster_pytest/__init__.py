@@ -123,6 +123,7 @@ run: tests may have changed either.
     ci_lines.py     ... and what a CI server should read
 
     journal.py      what runners leave to the template
+    warned.py       ... such as warnings, which often repeat
     beside.py       ... of what plugins keep beside a report
     replay.py       the template gives pytest what runners left
     recorders.py    ... and only the template calls hooks that write reports down

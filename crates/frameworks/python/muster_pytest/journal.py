@@ -11,7 +11,7 @@ import pickle
 import struct
 import time
 
-from muster_pytest import beside, junit, limits
+from muster_pytest import beside, junit, limits, warned
 
 _open, _write, _close, _stat, _file = os.open, os.write, os.close, os.stat, open
 # Tests set the clock that tells the time of day, or stop it.
@@ -110,7 +110,7 @@ class Journal:
         # Under which the test in flight was given.
         self.name = ""
         # Its warnings, which count only together with its reports.
-        self.warnings: list[dict[str, object]] = []
+        self.warnings = warned.Counted()
 
     def begin(self, name):
         if not self.size:
@@ -119,7 +119,7 @@ class Journal:
         if self.bundled:
             # The submitting command counts these records to notice missing reports.
             self.append({"began": name})
-        self.name, self.warnings = name, []
+        self.name, self.warnings = name, warned.Counted()
         if self.flight is not None:
             self.flight.put(name)
 
@@ -130,8 +130,8 @@ class Journal:
     def keep(self, item, reports):
         if not self.path:
             return
-        if self.warnings:
-            self.append(*self.warnings)
+        if self.warnings.times:
+            self.append(*self.warnings.records(self.bundled))
         nodeid = item.nodeid
         failed = [report for report in reports if report.failed]
         if failed:
@@ -147,17 +147,7 @@ class Journal:
             self.append(record)
 
     def keep_warning(self, warning, when, nodeid, location):
-        message, category = warning.message, warning.category
-        self.warnings.append(
-            {
-                "warning": str(message),
-                "category": [category.__module__, category.__qualname__],
-                "place": [warning.filename, warning.lineno, warning.line],
-                "when": when,
-                "nodeid": nodeid,
-                "location": location,
-            }
-        )
+        self.warnings.add(warning, when, nodeid, location)
 
     def keep_workeroutput(self, workeroutput):
         # One that ran nothing has nothing to say.

@@ -6,10 +6,8 @@ it, and then the end of every worker.
 
 from __future__ import annotations
 
-import importlib
 import os
 import pickle
-import sys
 import warnings
 from itertools import repeat
 from typing import IO, TYPE_CHECKING, Any
@@ -26,6 +24,7 @@ from muster_pytest import (
     processes,
     reordered,
     unrestored,
+    warned,
 )
 
 if TYPE_CHECKING:
@@ -77,6 +76,7 @@ class Replay:
         self.config = config
         self.all = journal.wants_all(config)
         self.found: list[Record] = []
+        self.warnings = warned.Replay(config)
 
     def run(self, found: list[Record], died: list[str], tests: dict[str, pytest.Item]) -> None:
         """`tests` by name. A test counts once: of several attempts the last one is told."""
@@ -90,7 +90,7 @@ class Replay:
                 if last[record["test"]] == record["at"]:
                     self.reports(record)
             elif "warning" in record:
-                self.warning(record)
+                self.warnings.tell(record)
         if any("full" in record for record in found):
             warnings.warn_explicit("muster: not all reports were kept for this summary", UserWarning, __file__, 0)
 
@@ -147,38 +147,3 @@ class Replay:
         # pytest-html counts a test when its teardown is reported.
         for report in (failure, pytest.TestReport(item.nodeid, item.location, {}, "passed", None, "teardown")):
             self.config.hook.pytest_runtest_logreport(report=report)
-
-    def warning(self, record: Record) -> None:
-        module, name = record["category"]
-        category = UserWarning if record.get("is_foreign") and module not in sys.modules else find_category(module, name)
-        filename, lineno, line = record["place"]
-        message = warnings.WarningMessage(rebuild(category, record["warning"]), category, filename, lineno, line=line)
-        location = tuple(record["location"]) if record["location"] else None
-        self.config.hook.pytest_warning_recorded.call_historic(
-            kwargs={
-                "warning_message": message,
-                "when": record["when"],
-                "nodeid": record["nodeid"],
-                "location": location,
-            }
-        )
-
-
-def find_category(module: str, name: str) -> type[Warning]:
-    """The class of a warning; a plain one if it cannot be found."""
-    try:
-        found = importlib.import_module(module)
-        for part in name.split("."):
-            found = getattr(found, part)
-    except (ImportError, AttributeError):
-        return UserWarning
-    return found if isinstance(found, type) and issubclass(found, Warning) else UserWarning
-
-
-def rebuild(category: type[Warning], text: str) -> Warning:
-    """A warning that reads as the original did."""
-    try:
-        message = category(text)
-    except Exception:  # noqa: BLE001 - its constructor wants something else.
-        return UserWarning(text)
-    return message if str(message) == text else UserWarning(text)
