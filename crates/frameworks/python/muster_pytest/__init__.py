@@ -25,6 +25,8 @@ run: tests may have changed either.
     coupled.py      ... or because they share a variable or a file
     stores.py       ... or one reads what another has stored
     leaks.py        ... or uses what an earlier one has left changed
+    effects.py      ... also by a first import, or in a cache
+    settings.py     ... or in the settings of a library, such as logging
     fixed_files.py  ... or names a file that another one changes
     scratch.py      ... outside of its temporary directory
     variables.py    the variables that a test changes and uses

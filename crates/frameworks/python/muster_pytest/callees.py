@@ -46,6 +46,8 @@ class Callees:
         self.plain: dict[int, FunctionType | None] = {}
         self.singletons: dict[int, Singleton | None] = {}
         self.results: dict[FunctionType, object] = {}
+        # The functions with a cache that were met so far.
+        self.cached: set[FunctionType] = set()
 
     def is_near(self, function: FunctionType) -> bool:
         file = function.__globals__.get("__file__")
@@ -80,6 +82,8 @@ class Callees:
             function = gathering.unwrap(inner.fget if type(inner) is property else inner)
             is_own = function is not None and (self.is_near(function) or not environment.installed(function.__code__.co_filename))
             self.plain[id(value)] = function if is_own else None
+            if function is not None and inner is not value:
+                self.cached.add(function)
         return self.plain[id(value)]
 
     def singleton_of(self, value: object, owner: object) -> Singleton | None:

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from muster_pytest import (
+    effects,
     fixed_files,
     gathering,
     leaks,
@@ -114,7 +115,8 @@ class Coupled:
         items = [test for test in self.tests if sizes[test[2]] <= limits.FILE_TESTS_MAX]
         callees = Callees({str(path.parent) for path in {file: item.path for item, _, file in items}.values()})
         tests = surroundings.describe(items, callees)
-        leaking = leaks.Leaks([test for test in tests if sizes[test.file] <= limits.LEAK_TESTS_MAX], callees).coupled()
+        of_small_files = [test for test in tests if sizes[test.file] <= limits.LEAK_TESTS_MAX]
+        leaking = [*leaks.Leaks(of_small_files, callees).coupled(), *effects.coupled(of_small_files, callees)]
         shared = fixed_files.shared(tests, callees)
         self.shared = [each for each in shared if sum(map(sizes.__getitem__, each.test_files())) <= limits.FILE_TESTS_MAX]
         small = [names for names in leaking if sum(map(sizes.__getitem__, names)) <= limits.LEAK_TESTS_MAX]
