@@ -19,6 +19,6 @@ for package in python=3.9 python=3.15; do
     with "$package" test_fixed_files.py test_leaks.py test_leaks_through_code.py test_leaks_through_objects.py test_effects.py \
         test_order.py test_together.py test_event_loops.py test_frozen.py test_exits.py test_main_module.py test_data_folders.py \
         test_data_programs.py::test_second_runner_does_not_start_the_program \
-        test_recall.py::test_slow_import_keeps_the_process -k 'not twisted'
+        test_generated.py test_recall.py::test_slow_import_keeps_the_process -k 'not twisted'
 done
 with pypy test_repairs.py test_leaks_through_objects.py -k 'repairs or settings or copied'

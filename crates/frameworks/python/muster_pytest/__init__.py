@@ -7,6 +7,7 @@ run: tests may have changed either.
     entry.py        one process from its first line to its exit code
     disguise.py     ... which looks like that of the command pytest
     bytecode.py     loads all other modules from two files
+    generated.py    keeps what the import of pytest compiles each time
     environment.py  the variables of the protocol; who reads a worker's variables too early
     wire.py         frames over a socket that tests cannot easily lose
     plugin.py       the hooks, for all roles

@@ -60,17 +60,18 @@ def main():
     package = importlib.util.module_from_spec(spec)
     sys.modules["muster_pytest"] = package
     spec.loader.exec_module(package)
-    from muster_pytest import bytecode
+    from muster_pytest import bytecode, generated
 
     # The children compile while this process imports pytest.
     compilers = [bytecode.write_in_child(pack) for pack in bytecode.PACKS]
-    reason = unfit()
-    for compiler in filter(None, compilers):
-        os.waitpid(compiler, 0)
-    if reason:
-        return refuse(reason)
-    with bytecode.importing():
-        from muster_pytest import entry
+    with generated.cached():
+        reason = unfit()
+        for compiler in filter(None, compilers):
+            os.waitpid(compiler, 0)
+        if reason:
+            return refuse(reason)
+        with bytecode.importing():
+            from muster_pytest import entry
 
     if hasattr(gc, "freeze"):
         # Makes all objects old without looking at them.

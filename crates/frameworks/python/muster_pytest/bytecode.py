@@ -27,7 +27,7 @@ FOLDER = "bytecode"
 # One process would compile for longer than the import of pytest takes.
 PACKS = [os.path.join(FOLDER, f"{sys.implementation.cache_tag}-{MAGIC_NUMBER.hex()}-{half}") for half in "ab"]
 # Python loads these before the packs.
-FIRST = ("__init__", "__main__", "bytecode")
+FIRST = ("__init__", "__main__", "bytecode", "generated")
 
 
 def write(home: str, pack: str) -> None:
