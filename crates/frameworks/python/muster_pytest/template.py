@@ -54,12 +54,11 @@ class Template:
         emptying = iter(()) if whole else old_folders.emptying(self.session.config)
         monitor = pools.Monitor(self.context.directory)
         while True:
-            message = self.connection.receive(limits.COPY_LOOK_MS)
+            message = next(filter(None, (self.connection.receive(0) for _ in emptying)), None)
+            message = message or self.connection.receive(limits.COPY_LOOK_MS)
             if message is None:
                 copies.end_stuck(self.context.directory)
                 monitor.look()
-                message = next(filter(None, (self.connection.receive(0) for _ in emptying)), None)
-            if message is None:
                 continue
             kind = message.get("type")
             if kind == "finish":
