@@ -57,6 +57,26 @@ fn slots_join_a_slow_suite_and_spare_its_groups() {
 }
 
 #[test]
+fn runner_that_has_loaded_first_begins() {
+    let Some(suite) = suite("", "pass") else { return };
+    let late = "while os.getenv('PYTEST_XDIST_WORKER') == 'gw0' and not os.path.exists('log'): time.sleep(0.01)\n";
+    suite.sandbox.write("conftest.py", format!("{NOTES}{late}"));
+    suite.muster(&["--slots", "2", "--head-start", "1h", "--no-fork"]).exits(0).says("5 passed");
+    assert_eq!(of_first_process(&suite), ["a", "b", "c", "d", "e"]);
+}
+
+/// As when the tests' server was not running.
+#[test]
+fn skipped_suite_does_not_count_as_quick() {
+    let Some(suite) = suite("b", "pass") else { return };
+    let conftest = suite.sandbox.read("conftest.py");
+    suite.sandbox.write("conftest.py", "import pytest\ndef pytest_runtest_setup(): pytest.skip()\n");
+    suite.muster(&["--slots", "2", "--head-start", "500ms"]).says("5 skipped");
+    suite.sandbox.write("conftest.py", conftest);
+    suite.muster(&["--slots", "2", "--head-start", "500ms"]).exits(0).says("5 passed");
+}
+
+#[test]
 fn parallel_tests_have_no_head_start() {
     for more in [&["--independent"][..], &["--", "-n", "2"]] {
         let Some(suite) = suite("b", "pass") else { return };

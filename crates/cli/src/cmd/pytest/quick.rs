@@ -29,10 +29,13 @@ fn is_same(run: &RunSummary, options: &RunOptions) -> bool {
         && before.is_some_and(|before| before.cwd == options.cwd && argv(before) == argv(options))
 }
 
-/// Returns true if all tests have run to their end.
+/// Returns true if all tests have run to their end, and most have passed. Without their server, they end at once.
 fn is_typical(run: &RunSummary) -> bool {
     let ledger = run.ledger.unwrap_or_default();
-    run.verdict() != Verdict::Cancelled && ledger.crashed == 0 && ledger.cancelled == 0
+    run.verdict() != Verdict::Cancelled
+        && ledger.crashed == 0
+        && ledger.cancelled == 0
+        && ledger.failed + ledger.skipped <= ledger.passed
 }
 
 fn was_quick(run: &RunSummary, head_start: Duration) -> bool {

@@ -22,7 +22,7 @@ impl Keeper {
         self.runners.suites.known.get(&run)?.head_start.as_ref()
     }
 
-    /// Call with each new runner of a suite. Only the first one can get a head start.
+    /// Call with each new runner of a suite. A head start begins only with the first.
     pub(super) fn begin_head_start(&mut self, slot: usize) {
         let Some(runner) = &self.slots[slot].runner else { return };
         let total_ms = self.loaded_by(runner.run).map_or(0, |template| template.head_start_ms);
@@ -66,7 +66,12 @@ impl Keeper {
     }
 
     fn reviewed(&self, run: u64, mut head: HeadStart, now: Now) -> Option<HeadStart> {
-        let runner = self.suite_runners(run, None).find(|runner| runner.id == head.runner)?;
+        let mut runner = self.suite_runners(run, None).find(|runner| runner.id == head.runner)?;
+        if runner.at.is_none() && !runner.wants {
+            // Another runner may have loaded the suite sooner.
+            runner = self.suite_runners(run, None).find(|other| other.wants).unwrap_or(runner);
+            head.runner = runner.id;
+        }
         head.is_over |= self.head_start_due_ms(runner).is_some_and(|due_ms| due_ms <= now.monotonic_ms);
         head.began_ms = head.began_ms.or(runner.at.and(Some(now.monotonic_ms)));
         (!head.is_over || self.has_open_group(runner)).then_some(head)
