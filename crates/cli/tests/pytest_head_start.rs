@@ -56,6 +56,27 @@ fn slots_join_a_slow_suite_and_spare_its_groups() {
     }
 }
 
+/// Each test is a file, with its group and the test that it waits for.
+fn run_groups(tests: &[(&str, &str, &str)], head_start: &str) {
+    let Some(suite) = Suite::new(&[("conftest.py", NOTES)]) else { return };
+    for (name, group, awaited) in tests {
+        let wait = format!("while 'test_{awaited}' not in open('log').read(): time.sleep(0.01)");
+        let text = format!("import pytest, time\n@pytest.mark.xdist_group('{group}')\ndef test_{name}():\n {wait}\n");
+        suite.sandbox.write(&format!("test_{name}.py"), text);
+    }
+    suite.muster(&["--slots", "3", "--head-start", head_start]).exits(0).says(&format!("{} passed", tests.len()));
+}
+
+#[test]
+fn interleaved_groups_run_side_by_side() {
+    run_groups(&[("a", "g", ""), ("b", "h", ""), ("c", "g", "d"), ("d", "h", "c")], "1h");
+}
+
+#[test]
+fn open_group_does_not_wait_for_other_slots() {
+    run_groups(&[("a", "g", ""), ("b", "h", "c"), ("c", "i", "d"), ("d", "g", "")], "500ms");
+}
+
 #[test]
 fn runner_that_has_loaded_first_begins() {
     let Some(suite) = suite("", "pass") else { return };

@@ -1,6 +1,6 @@
 //! The tests of each suite that wait on this worker, and what is known about their durations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_proto::v1::Start;
 
@@ -21,6 +21,8 @@ pub(super) struct Suite {
     pub(super) one_runner: bool,
     /// The groups that stay whole, by their numbers.
     groups: BTreeMap<u32, WholeGroup>,
+    /// The first index of each of them within which other tests are listed.
+    pub(super) interleaved: BTreeSet<u32>,
     /// The latest test with which a runner has begun a group.
     opening: Opening,
     /// Number of runners that were made for the suite.
@@ -43,13 +45,15 @@ pub(super) struct HeadStart {
     pub(super) total_ms: u64,
     /// Time of its first test, on the monotonic clock.
     pub(super) began_ms: Option<u64>,
-    /// True once other runners get tests. The first one still ends the groups that it has begun.
+    /// True once other runners get tests. The first one still ends a group that it has left open.
     pub(super) is_over: bool,
 }
 
 struct WholeGroup {
     /// Index of its first test.
     begin: u32,
+    /// Highest index so far.
+    last: u32,
     /// The file of its tests; `None` if they are in several.
     file: Option<String>,
 }
@@ -60,10 +64,11 @@ impl Suite {
         let index = start.task.unwrap_or_default().index;
         let mut begin = index;
         if whole {
-            let new = || WholeGroup { begin, file: Some(file_of(start).to_owned()) };
+            let new = || WholeGroup { begin, last: index, file: Some(file_of(start).to_owned()) };
             let group = self.groups.entry(start.group).or_insert_with(new);
             group.file.take_if(|file| file != file_of(start));
-            begin = group.begin;
+            self.interleaved.extend((index.saturating_sub(group.last) > 1).then_some(group.begin));
+            (begin, group.last) = (group.begin, group.last.max(index));
         }
         place_of(begin, index)
     }

@@ -36,7 +36,6 @@ impl Keeper {
     /// Handles runners that have not connected in time, or that hold up tests.
     pub(in crate::keeper) fn enforce_runners(&mut self, now: Now) -> io::Result<()> {
         self.runners.suites.end_pauses(now.monotonic_ms);
-        self.review_head_starts(now);
         for slot in 0..self.slots.len() {
             let Some(runner) = &self.slots[slot].runner else { continue };
             if runner.expected_until_ms.is_some_and(|until| until <= now.monotonic_ms) {
@@ -47,6 +46,8 @@ impl Keeper {
             self.recall(slot, now)?;
             self.ask_to_interrupt(slot, now);
         }
+        // After the recalls, which may have freed a group for any runner.
+        self.review_head_starts(now);
         Ok(())
     }
 

@@ -14,11 +14,6 @@ fn first_from(waiting: &Waiting, from: u64) -> Option<u64> {
     heads(waiting, from).take_while(|place| is_begun(*place)).chain(free).min_by_key(|place| index_at(*place))
 }
 
-/// Returns the next position in each whole group that was begun before the first free test.
-pub(super) fn begun(waiting: &Waiting) -> impl Iterator<Item = u64> {
-    heads(waiting, 0).take_while(|place| is_begun(*place))
-}
-
 /// Returns the first position that is not in the middle of a whole group.
 pub(super) fn first_free(waiting: &Waiting) -> Option<u64> {
     heads(waiting, 0).find(|place| !is_begun(*place))
@@ -30,7 +25,7 @@ fn heads(waiting: &Waiting, begin: u64) -> impl Iterator<Item = u64> {
     std::iter::successors(from(begin), move |place| from(end_of_group(*place)))
 }
 
-fn is_begun(place: u64) -> bool {
+pub(super) fn is_begun(place: u64) -> bool {
     begin_at(place) != index_at(place)
 }
 
@@ -42,6 +37,7 @@ fn continues_group(at: u64, next: u64) -> bool {
 /// Returns the next test of a runner that keeps the order; `None` if another runner must end its tests first.
 pub(super) fn in_order(waiting: &Waiting, own: Stand, others: &[Stand]) -> Option<u64> {
     let same_group = own.at.map(|at| at + 1).filter(|next| is_begun(*next) && waiting.contains_key(next));
+    let same_group = same_group.or(own.returns_to);
     if same_group.is_some() && !own.has_database {
         // It has passed tests already, and those could disturb its class.
         return same_group;

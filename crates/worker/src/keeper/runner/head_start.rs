@@ -5,13 +5,13 @@
 use muster_proto::v1::Start;
 
 use super::super::state::{Keeper, Now};
-use super::backlog::{HeadStart, Suite};
+use super::backlog::HeadStart;
 use super::front;
 use super::process::{Origin, Runner, Stage, Template, held_by};
-use super::waiting::index_of;
+use super::waiting::{end_of_group, index_of, place_of};
 use crate::limits::HEAD_START_WARM_UP_PERCENT;
 
-/// Returns the time by which `ended` of all `tests` must have ended. The first tests are often the slowest.
+/// Returns the time by which the next test must end, after `ended` of all `tests`. The first tests are often the slowest.
 fn allowed_ms(total_ms: u64, ended: u64, tests: u64) -> u64 {
     let share_ms = total_ms.saturating_mul(ended + 1) / tests.max(ended + 1);
     share_ms.max(total_ms.saturating_mul(HEAD_START_WARM_UP_PERCENT) / 100)
@@ -28,7 +28,8 @@ impl Keeper {
         let total_ms = self.loaded_by(runner.run).map_or(0, |template| template.head_start_ms);
         let Some(suite) = self.runners.suites.known.get_mut(&runner.run) else { return };
         let known_ms = || suite.waiting.values().map(|start| start.expected_us).sum::<u64>() / 1_000;
-        if suite.runners == 1 && known_ms() < total_ms {
+        // It would begin all interleaved groups, and have to end them alone.
+        if suite.runners == 1 && suite.interleaved.len() <= 1 && known_ms() < total_ms {
             suite.head_start = Some(HeadStart { runner: runner.id, total_ms, began_ms: None, is_over: false });
         }
     }
@@ -51,6 +52,7 @@ impl Keeper {
     /// Returns the time at which the other slots join, unless the runner ends its test before that.
     pub(super) fn head_start_due_ms(&self, runner: &Runner) -> Option<u64> {
         let head = self.head_start_of(runner.run).filter(|head| !head.is_over && head.runner == runner.id)?;
+        // A runner without a test gets all the time.
         let ended = held_by(runner).next().map_or(u32::MAX, index_of).into();
         let open = (held_by(runner).count() + self.runners.suites.waiting_of(runner.run)) as u64;
         Some(head.began_ms?.saturating_add(allowed_ms(head.total_ms, ended, ended + open)))
@@ -73,19 +75,33 @@ impl Keeper {
             head.runner = runner.id;
         }
         head.is_over |= self.head_start_due_ms(runner).is_some_and(|due_ms| due_ms <= now.monotonic_ms);
+        head.is_over |= self.runners.suites.known.get(&run)?.interleaved.len() > 1;
         head.began_ms = head.began_ms.or(runner.at.and(Some(now.monotonic_ms)));
         (!head.is_over || self.has_open_group(runner)).then_some(head)
+    }
+
+    /// Returns the next waiting test of the suite's interleaved group, once that is begun.
+    fn rest_of_interleaved(&self, run: u64) -> Option<(&u64, &Start)> {
+        let suite = self.runners.suites.known.get(&run)?;
+        let from = place_of(*suite.interleaved.first()?, 0);
+        suite.waiting.range(from..end_of_group(from)).next().filter(|(place, _)| front::is_begun(**place))
+    }
+
+    /// Returns the position of that test if the runner's head start is over.
+    pub(super) fn returns_to(&self, runner: &Runner) -> Option<u64> {
+        self.head_start_of(runner.run).filter(|head| head.is_over && head.runner == runner.id)?;
+        self.rest_of_interleaved(runner.run).map(|(place, _)| *place)
     }
 
     /// Returns true if the runner has left a whole group for tests that are listed within it. It must come back to it.
     fn has_open_group(&self, runner: &Runner) -> bool {
         let suites = &self.runners.suites;
-        let Some(Suite { waiting, .. }) = suites.known.get(&runner.run) else { return false };
         // A recall may still take these from it.
         let holds_one = |first: &Start| {
             held_by(runner).any(|start| start.group != first.group && suites.begin_of(start) < index_of(first))
         };
-        front::begun(waiting).any(|place| Some(place) < runner.at || waiting[&place].group != runner.group)
+        self.rest_of_interleaved(runner.run)
+            .is_some_and(|(place, start)| Some(*place) < runner.at || start.group != runner.group)
             || held_by(runner).next().is_some_and(holds_one)
     }
 }

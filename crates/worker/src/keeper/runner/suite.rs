@@ -236,6 +236,7 @@ impl Keeper {
             keeps_order: self.keeps_order(runner),
             has_database,
             ordered_from,
+            returns_to: self.returns_to(runner),
         }
     }
 

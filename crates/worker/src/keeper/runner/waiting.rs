@@ -51,6 +51,8 @@ pub(super) struct Stand {
     pub(super) has_database: bool,
     /// The order counts from this position on. Earlier tests were still open when it took the database.
     pub(super) ordered_from: u64,
+    /// Position of the rest of a group that it has left during its head start, and that need not wait for earlier tests.
+    pub(super) returns_to: Option<u64>,
 }
 
 /// Known facts about the duration of tests.
