@@ -76,7 +76,7 @@ impl Keeper {
         }
         head.is_over |= self.head_start_due_ms(runner).is_some_and(|due_ms| due_ms <= now.monotonic_ms);
         head.is_over |= self.runners.suites.known.get(&run)?.interleaved.len() > 1;
-        head.began_ms = head.began_ms.or(runner.at.and(Some(now.monotonic_ms)));
+        head.began_ms = head.began_ms.or_else(|| runner.at.map(|_| now.monotonic_ms));
         (!head.is_over || self.has_open_group(runner)).then_some(head)
     }
 
