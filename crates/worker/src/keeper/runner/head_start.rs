@@ -1,6 +1,6 @@
 //! A small suite begins in one runner, and the other slots join only if it turns out to be slow.
 //!
-//! Dividing a quick suite saves no time. It also hides failures that come from what earlier tests have left.
+//! Dividing a quick suite saves little time. It also hides failures that come from what earlier tests have left.
 
 use muster_proto::v1::Start;
 
