@@ -7,7 +7,7 @@ import sys
 from types import SimpleNamespace
 from typing import Any
 
-from muster_pytest import anew, capture, ci_lines, environment, exits, junit, measure, opened, processes, recorders, terminal, wire
+from muster_pytest import anew, capture, ci_lines, environment, exits, junit, measure, opened, processes, recorders, terminal, unaware, wire
 
 _getsignal = signal.getsignal
 
@@ -162,6 +162,7 @@ def settle(session, context):
     terminal.silence(config, context.stdio)
     give_directory(config, context)
     recorders.leave_to_template(session)
+    unaware.leave_to_template(config)
     junit.replace_writer(config)
     ci_lines.leave_to_template(config)
     return show_stacks(config)
@@ -247,9 +248,9 @@ def drop_ends_of_the_suite(config):
     owners = config.pluginmanager.get_plugin("muster").watch.owners
     for name in ("pytest_sessionfinish", "pytest_unconfigure"):
         hooks = getattr(config.hook, name).get_hookimpls()
-        unaware = [each.plugin for each in hooks if not aware(each.function, owners.ends_in_template(each))]
-        if unaware:
-            setattr(config.hook, name, config.pluginmanager.subset_hook_caller(name, unaware))
+        dropped = [each.plugin for each in hooks if not aware(each.function, owners.ends_in_template(each))]
+        if dropped:
+            setattr(config.hook, name, config.pluginmanager.subset_hook_caller(name, dropped))
 
 
 def aware(function, has_process):

@@ -46,11 +46,25 @@ def reason(session: pytest.Session) -> str:
     return ""
 
 
+def leave_to_template(config: pytest.Config) -> None:
+    """Call in a runner. Its terminal reporter has no results, so a plugin that sums up those would write an empty report."""
+    for hook in (hook for name in gathering.ENDS for hook in getattr(config.hook, name).get_hookimpls()):
+        end, is_wrapper = gathering.unwrap(hook.function), hook.hookwrapper or getattr(hook, "wrapper", False)
+        if is_wrapper or end is None or "terminalreporter" not in end.__code__.co_consts or not is_unknown(end):
+            continue
+        watching = (package_of(function) for _, function in implementations(config, WATCHING))
+        if package_of(end) not in watching and not mentions_workers(package_of(end)):
+            hook.function = lambda *_, **__: None
+
+
+def is_unknown(function: FunctionType) -> bool:
+    return not str(function.__module__).startswith(KNOWN) and environment.installed(function.__code__.co_filename)
+
+
 def implementations(config: pytest.Config, hooks: Iterable[str]) -> list[tuple[Any, FunctionType]]:
     """Those of installed plugins that muster does not know, each with its plugin."""
     found = ((hook.plugin, gathering.unwrap(hook.function)) for name in hooks for hook in getattr(config.hook, name).get_hookimpls())
-    others = ((plugin, each) for plugin, each in found if each is not None and not str(each.__module__).startswith(KNOWN))
-    return [(plugin, each) for plugin, each in others if environment.installed(each.__code__.co_filename)]
+    return [(plugin, each) for plugin, each in found if each is not None and is_unknown(each)]
 
 
 def package_of(function: FunctionType) -> str:

@@ -52,3 +52,20 @@ def test_a_plugin_without_source_is_not_trusted(reason, file):
 
 def test_known_plugins_leave_the_suite_parallel(reason):
     assert reason("", "-p", "teamcity.pytest_plugin", "--teamcity", "-p", "pyfakefs.pytest_plugin", "-p", "timeout", "--timeout=99") == ""
+
+
+SUMMARY = """
+def pytest_unconfigure(config):
+    stats = config.pluginmanager.get_plugin("terminalreporter").stats
+    with open("summary", "a") as file: print(len(stats.get("passed", ())), file=file)
+"""
+
+
+@pytest.mark.parametrize(("more", "lines"), [("", ["2"]), ("KEY = 'workerinput'", ["0", "2"])], ids=["unaware", "aware"])
+def test_only_the_template_sums_up_the_reporter(reason, suite, keeper, more, lines):
+    assert reason(SUMMARY + more) == ""
+    runner = keeper.fork(0, 2)
+    runner.run(*keeper.names())
+    runner.stop()
+    keeper.finish()
+    assert (suite.folder / "summary").read_text().split() == lines
