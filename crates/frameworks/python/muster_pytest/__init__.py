@@ -33,6 +33,7 @@ run: tests may have changed either.
     variables.py    the variables that a test changes and uses
     changes.py      ... by the bytecode of one function
     callees.py      ... and of the functions that it names
+    routes.py       ... and of the handlers that its requests reach
     paths.py        ... and the way to each variable
     singletons.py   ... which may lead through a getter
     late_imports.py ... or through an import in a function

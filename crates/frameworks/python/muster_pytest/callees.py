@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from muster_pytest import environment, gathering, limits, paths, singletons, state
 from muster_pytest.late_imports import IMPORT, packages_of, resolved, root_of
+from muster_pytest.routes import Routes
 from muster_pytest.singletons import Singleton
 
 if TYPE_CHECKING:
@@ -23,6 +24,8 @@ class Named(NamedTuple):
     # Each with the class or global object that its first argument is, or None.
     functions: list[tuple[FunctionType, object]]
     objects: list[object]
+    # The handlers of its requests that may change something. They are among the functions, too.
+    handlers: list[FunctionType]
 
 
 def names_of(code: CodeType) -> tuple[str, ...]:
@@ -48,6 +51,7 @@ class Callees:
         self.results: dict[FunctionType, object] = {}
         # The functions with a cache that were met so far.
         self.cached: set[FunctionType] = set()
+        self.routes = Routes()
 
     def is_near(self, function: FunctionType) -> bool:
         file = function.__globals__.get("__file__")
@@ -147,7 +151,12 @@ class Callees:
             found += [(sys.modules[name], None) for name in (*names, *packages_of(function)) if name in sys.modules]
         if own_class is not None:
             found.append((own_class, None))
-        named = self.named[function] = Named([], [])
+        named = self.named[function] = Named([], [], [])
+        for route in self.routes.requested_by(code) if self.is_near(function) else ():
+            if handler := self.function_of(route.handler):
+                named.functions.append((handler, None))
+                if route.methods != {"get"} and handler not in named.handlers and not self.is_near(handler):
+                    named.handlers.append(handler)
         seen = set()
         for value, owner in found:
             if id(type(value)) in FUNCTIONS:

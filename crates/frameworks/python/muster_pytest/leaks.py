@@ -63,7 +63,7 @@ class Leaks:
     def __init__(self, tests: list[Test], callees: Callees) -> None:
         self.tests, self.callees = tests, callees
         writes = Writes(callees)
-        self.holders = writes.holders
+        self.holders, self.data = writes.holders, writes.data
         self.setups = {around: Setup(around, writes) for around in {test.around for test in tests}}
         self.changed = [writes.of(test.functions + self.setups[test.around].preparing, test.around) for test in tests]
         # By variable and file: the first test that has left it changed, and the first whose setup has.
@@ -85,7 +85,7 @@ class Leaks:
                 for variable, is_direct in self.used_by(test, reads).items():
                     is_overwritten = any(own.get(each, [None])[0] in OVERWRITES for each in (variable, variable._replace(key="")))
                     if not (is_overwritten or covers(setup.reset, variable)):
-                        self.note_use(test, variable, is_direct, is_writer=variable in own)
+                        self.note_use(test, variable, is_direct, is_writer=variable in own and variable not in self.data)
                 touched = (each for each in (*own, *setup.changed) if each in self.left or each in self.set_up)
                 self.resetting.update(dict.fromkeys(touched, test.file))
             for writers, variables in ((self.left, leaves), (self.set_up, setup.left)):

@@ -44,6 +44,9 @@ class Writes:
         self.setters: dict[tuple[FunctionType, int], list[tuple[Variable, Kind]]] = {}
         # By the id of a container in an object of an installed package, as in `app.dependency_overrides`: the id of that object.
         self.holders: dict[int, int] = {}
+        self.handlers: dict[FunctionType, list[tuple[Variable, Kind]]] = {}
+        # What handlers of requests change. It is the application's data, so a test that adds to it may also count it.
+        self.data: set[Variable] = set()
 
     def of(self, functions: list[FunctionType], around: Around) -> Changed:
         """Takes functions with their helpers behind them."""
@@ -59,6 +62,9 @@ class Writes:
     def of_function(self, function: FunctionType, around: Around) -> Iterator[tuple[Variable, Kind]]:
         named, shared = self.callees.named_by(function), around.shared
         for callee, bound in named.functions:
+            if callee in named.handlers:
+                yield from self.of_handler(callee)
+                continue
             if (callee, id(bound)) not in self.setters:
                 self.setters[callee, id(bound)] = self.of_setter(callee, bound)
             yield from self.setters[callee, id(bound)]
@@ -75,10 +81,20 @@ class Writes:
             elif paths.CALL not in path and (key or shared[path[0]].scope == "module" or kind is Kind.SET):
                 yield Variable(id(shared[path[0]]), key), kind
 
-    def of_setter(self, function: FunctionType, bound: object) -> list[tuple[Variable, Kind]]:
+    def of_handler(self, handler: FunctionType) -> list[tuple[Variable, Kind]]:
+        """Also what the functions change that it calls, whatever they return."""
+        if handler not in self.handlers:
+            called = [(handler, None), *self.callees.named_by(handler).functions]
+            found = [change for function, bound in called for change in self.of_setter(function, bound, is_procedure=True)]
+            # A second change would seem to undo the first.
+            self.handlers[handler] = list(dict(reversed(found)).items())
+            self.data.update(variable for variable, _ in found)
+        return self.handlers[handler]
+
+    def of_setter(self, function: FunctionType, bound: object, is_procedure: bool = False) -> list[tuple[Variable, Kind]]:
         """Other code under test is left out: its caches would join all tests."""
         code, is_helper = function.__code__, self.callees.is_near(function)
-        is_procedure = changes.is_procedure(code)
+        is_procedure = is_procedure or changes.is_procedure(code)
         if (is_helper and bound is None) or not (is_procedure or changes.adds_to_container(code)):
             return []
         itself = code.co_varnames[:1] if bound is not None else ()
