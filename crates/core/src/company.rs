@@ -14,11 +14,12 @@ const SIGKILL: u32 = 9;
 
 /// Returns true if the test failed on another worker, or has crashed its process.
 pub(crate) fn needs_check(run: &Run, index: u32, task: &Task) -> bool {
-    let is_own_crash = |attempt: &Attempt| {
-        outcome_of(attempt) == Outcome::Crashed
-            && attempt.report.as_ref().is_some_and(|report| report.signal != SIGKILL)
-    };
     run.suspicion(index).is_some() || task.attempts().iter().any(is_own_crash)
+}
+
+/// Returns true if the attempt has crashed, and was not killed from outside.
+pub(crate) fn is_own_crash(attempt: &Attempt) -> bool {
+    outcome_of(attempt) == Outcome::Crashed && attempt.report.as_ref().is_some_and(|report| report.signal != SIGKILL)
 }
 
 /// Returns the names of the run's tests that share a process with this one, and its own, in listed order. Of a large

@@ -13,6 +13,7 @@ mod apply;
 pub mod cause;
 pub mod chunked;
 mod company;
+pub mod earlier;
 pub mod effect;
 pub mod explain;
 pub mod fault;

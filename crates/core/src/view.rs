@@ -145,6 +145,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         batched,
         has_locks: spec.exclusive || !spec.locks.is_empty(),
         confirms,
+        has_crashed: confirms && task.attempts().last().is_some_and(company::is_own_crash),
         company,
         earlier_files: if is_doubted && run.is_suite() {
             company::earlier_files(run, at.index, task)

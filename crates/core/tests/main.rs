@@ -4,6 +4,7 @@ mod abandoned;
 mod archived;
 mod circuits;
 mod demands;
+mod earlier_tests;
 mod foreseen;
 mod format4;
 mod groups;

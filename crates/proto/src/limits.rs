@@ -16,6 +16,8 @@ pub const RUN_ID_BYTES_MAX: usize = 64;
 pub const WHOLE_GROUP_MIN: u32 = 1 << 31;
 /// Maximum size of the names of other tests in a lease that checks a failure among them.
 pub const COMPANY_BYTES_MAX: usize = 64 << 10;
+/// A check repeats tests of other files only if at most so many are listed before its own.
+pub const EARLIER_TESTS_MAX: u32 = 10_000;
 /// Longest task name. The client cuts longer names and appends a digest.
 pub const TASK_NAME_BYTES_MAX: usize = 1024;
 /// Longest name by which a runner knows a test. Unlike a task's name, it is never cut.

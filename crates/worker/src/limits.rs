@@ -139,6 +139,18 @@ pub(crate) const RECALL_MS: u64 = 30;
 pub(crate) const HEAD_START_WARM_UP_PERCENT: u64 = 40;
 /// Number of failures of a file that checks in the listed order must confirm before further ones are final at once.
 pub(crate) const CHECKED_FAILURES_MAX: u32 = 20;
+/// On a cluster, a shared check begins once the worker has had no other test of its run for this time.
+pub(crate) const CHECK_IDLE_MS: u64 = 250;
+/// Longest time that such a check waits for earlier tests on other workers.
+pub(crate) const EARLIER_WAIT_MS_MAX: u64 = 30_000;
+/// After so many failures in a row, the check comes before further tests. The next limits are its powers.
+pub(crate) const URGENT_STREAK: u32 = 5;
+/// Longest time that it waits for earlier tests then. All slots of the run are idle meanwhile.
+pub(crate) const URGENT_WAIT_MS_MAX: u64 = 5_000;
+/// Pause between two requests for earlier tests.
+pub(crate) const EARLIER_ASK_MS: u64 = 50;
+/// Size of the names of those tests. They must fit into a frame even if each character is escaped.
+pub(crate) const EARLIER_ITEM_BYTES_MAX: usize = 1 << 20;
 /// Number of a run's crashes out of the listed order that are reported before their check.
 pub(crate) const CRASHES_REPORTED_MAX: usize = 3;
 /// Number of a run's checks of crashes that may crash too. Each costs a process that repeats the earlier tests.

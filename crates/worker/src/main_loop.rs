@@ -230,12 +230,7 @@ async fn run_session<F: Future<Output = ()>>(
             Event::Link(LinkEvent::Said(coordinator_message::Kind::Restart(order))) => outside.restart.begin(order),
             Event::RestartAnswered(answer) => send_answer(uplink, answer),
             Event::Workspace(settled) => session.workspace_settled(*settled),
-            Event::Link(LinkEvent::Said(said)) => {
-                if let coordinator_message::Kind::Welcome(welcome) = &said {
-                    session.cluster.clone_from(&welcome.cluster);
-                }
-                session.feed(Input::Message(said));
-            }
+            Event::Link(LinkEvent::Said(said)) => session.pass_on(said),
             Event::Look => session.look_at_what_is_kept(),
             Event::Link(LinkEvent::Lost(reason)) => {
                 tracing::debug!("lost the connection to the coordinator: {reason}");

@@ -7,8 +7,9 @@ use std::time::{Duration, SystemTime};
 use muster_core::agent::{Action, Agent, Input};
 use muster_proto::resource::{GPU, amount_of};
 use muster_proto::v1::{
-    Acknowledge, EndRunners, KeeperExited, Lease, Prepare, ProcessIdentity, RegisterWorker, RunContext, Start, Stop,
-    StopCause, keeper_event, keeper_request, worker_message,
+    Acknowledge, EndRunners, KeeperExited, Lease, ListEarlier, NoEarlierTests, Prepare, ProcessIdentity,
+    RegisterWorker, RunContext, Start, Stop, StopCause, coordinator_message, keeper_event, keeper_request,
+    worker_message,
 };
 use tokio::task::JoinHandle;
 
@@ -72,6 +73,10 @@ pub(crate) struct Session<'a> {
     pub(crate) left: LeftOvers,
     /// Cluster that accepted this worker last.
     pub(crate) cluster: String,
+    /// True if its coordinator answers [`ListEarlier`].
+    lists_earlier: bool,
+    /// Requests of the keeper that are still to be sent to the coordinator.
+    to_list: Vec<ListEarlier>,
     /// Reads of outputs that the coordinator has requested.
     pub(crate) outputs: OutputReads,
     /// Longest grace period of any attempt so far.
@@ -106,6 +111,8 @@ impl<'a> Session<'a> {
             metrics_files: BTreeSet::new(),
             left,
             cluster: String::new(),
+            lists_earlier: false,
+            to_list: Vec::new(),
             outputs: OutputReads::new(config.data.clone()),
             grace_ms_max: 0,
             to_prepare: Vec::new(),
@@ -118,6 +125,18 @@ impl<'a> Session<'a> {
     /// Passes an input to the agent.
     pub(crate) fn feed(&mut self, input: Input) {
         self.agent.handle(clock::boottime_ms(), input);
+    }
+
+    /// Passes a message of the coordinator to the agent, or to the keeper if that has asked for it.
+    pub(crate) fn pass_on(&mut self, message: coordinator_message::Kind) {
+        if let coordinator_message::Kind::Welcome(welcome) = &message {
+            self.cluster.clone_from(&welcome.cluster);
+            self.lists_earlier = welcome.lists_earlier;
+        }
+        match message {
+            coordinator_message::Kind::Earlier(list) => self.request(keeper_request::Kind::Earlier(list)),
+            message => self.feed(Input::Message(message)),
+        }
     }
 
     /// Carries out the agent's decisions.
@@ -152,6 +171,11 @@ impl<'a> Session<'a> {
                 }
                 Action::Renew { until_ms } => self.renew(until_ms),
                 Action::Acknowledge { tokens } => self.acknowledge(tokens),
+            }
+        }
+        for request in self.to_list.drain(..) {
+            if !uplink.send(worker_message::Kind::ListEarlier(request)) {
+                tracing::debug!("cannot ask for earlier tests; the keeper will ask again");
             }
         }
         self.send_requests();
@@ -285,6 +309,7 @@ impl<'a> Session<'a> {
             company: lease.company,
             earlier_files: lease.earlier_files,
             has_passed: false,
+            has_crashed: lease.has_crashed,
             has_locks: lease.has_locks,
             has_amounts: !lease.holds.is_empty(),
             expected_us: lease.expected_us,
@@ -327,7 +352,7 @@ impl<'a> Session<'a> {
     pub(crate) fn heard(&mut self, event: keeper_event::Kind) {
         match event {
             keeper_event::Kind::Started(started) if started.doubtful => {
-                self.feed(Input::Doubtful { token: started.token })
+                self.feed(Input::Doubtful { token: started.token, wall_us: started.doubtful_us })
             }
             keeper_event::Kind::Started(started) if started.postponed => {
                 self.feed(Input::Postponed { token: started.token })
@@ -337,6 +362,8 @@ impl<'a> Session<'a> {
                 self.feed(Input::NotStarted { token: exited.token });
             }
             keeper_event::Kind::Exited(exited) => self.ended(exited),
+            keeper_event::Kind::ListEarlier(request) if self.lists_earlier => self.to_list.push(request),
+            keeper_event::Kind::ListEarlier(_) => self.request(keeper_request::Kind::NoEarlier(NoEarlierTests {})),
             keeper_event::Kind::RunnersEnded(mut ended) => {
                 self.runners_ended(&ended.run_id);
                 let prepared = self.prepared.remove(&ended.run_id);

@@ -332,7 +332,7 @@ fn start_events_precede_end_events() {
     while ended.len() < 30 {
         match keeper.try_event().expect("an event") {
             keeper_event::Kind::Started(event) => assert!(started.insert(event.token)),
-            keeper_event::Kind::RunnersEnded(ended) => panic!("{ended:?}"),
+            other @ (keeper_event::Kind::RunnersEnded(_) | keeper_event::Kind::ListEarlier(_)) => panic!("{other:?}"),
             keeper_event::Kind::Exited(event) => {
                 assert!(started.contains(&event.token));
                 assert!(ended.insert(event.token));

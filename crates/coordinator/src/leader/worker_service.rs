@@ -209,6 +209,7 @@ impl Reader {
                 Some(Kind::Reports(reports)) => return Some(WorkerEvent::Input(WorkerInput::Reports(reports))),
                 Some(Kind::Started(started)) => return Some(WorkerEvent::Input(WorkerInput::Started(started))),
                 Some(Kind::Credits(credits)) => return Some(WorkerEvent::Input(WorkerInput::Credits(credits.leases))),
+                Some(Kind::ListEarlier(request)) => return Some(WorkerEvent::Input(WorkerInput::ListEarlier(request))),
                 Some(Kind::OutputPart(part)) => return Some(WorkerEvent::OutputPart(part)),
                 Some(Kind::Restart(answer)) => return Some(WorkerEvent::Restart(answer)),
                 Some(Kind::Hello(_) | Kind::LeftOver(_) | Kind::Farewell(_)) => {

@@ -122,7 +122,8 @@ impl Agent {
         let mut started = Started::default();
         for (token, given) in self.book.announce(until_ms) {
             started.tokens.push(token);
-            started.doubtful.extend(given.doubtful.then_some(token));
+            started.doubtful.extend(given.doubtful_us.and(Some(token)));
+            started.doubtful_us.extend(given.doubtful_us);
             started.postponed.extend(given.postponed.then_some(token));
         }
         if !started.tokens.is_empty() {
@@ -138,6 +139,7 @@ impl Agent {
             let expected_us = self.book.next_held().map(|lease| lease.expected_us).filter(|us| *us > 0);
             let mut work = Waiting { expected_us, held_up_us: self.held_up_us(now_ms), deep: 0 };
             work.deep = self.credits.share_of_slot(&work).map_or(0, |share| self.book.deeper_than(share));
+            work.deep += self.book.doubtful_slots();
             self.credits.ask(live, count(ended), &work, refresh)
         } else {
             self.credits.withdraw()

@@ -35,7 +35,7 @@ pub(super) struct Waiting {
     /// Time for which every slot has been busy with one attempt. If it is long, the waiting work is not short, whatever
     /// ran before.
     pub(super) held_up_us: Option<u64>,
-    /// Leases that wait behind one slot's share of their group or file. They keep no other slot busy.
+    /// Leases that wait behind one slot's share of their group or file, or for a check. They keep no other slot busy.
     pub(super) deep: u32,
 }
 

@@ -48,7 +48,7 @@ impl Agent {
                 self.ended.extend(ended.runs.iter().filter(|run| self.contexts.contains_key(run)));
             }
             // The worker answers these by itself, before it passes messages to the agent.
-            Said::ReadOutput(_) | Said::Restart(_) => {}
+            Said::ReadOutput(_) | Said::Restart(_) | Said::Earlier(_) => {}
         }
     }
 

@@ -34,8 +34,8 @@ pub(super) struct HeldLease {
     pub(super) stage: Stage,
     /// Outcome of the attempt if this worker stops it.
     pub(super) stopped_as: Option<Outcome>,
-    /// The attempt has failed, and gets a check.
-    pub(super) doubtful: bool,
+    /// Set if the attempt has failed, and gets a check: how long it took.
+    pub(super) doubtful_us: Option<u64>,
     /// The attempt waits for another process, which will start it again.
     pub(super) postponed: bool,
 }
@@ -60,11 +60,15 @@ pub(super) struct LeaseTable {
     held_tokens: BTreeSet<u64>,
     /// Start times and tokens of the given leases that are running. Failures of a program count until it has ended.
     running: BTreeSet<(u64, u64)>,
-    /// Those of them that the coordinator was not told of on the current stream.
+    /// The same for the doubtful ones, which `running` lacks.
+    doubtful: BTreeSet<(u64, u64)>,
+    /// Those of both sets that the coordinator was not told of on the current stream.
     unannounced: BTreeSet<(u64, u64)>,
     /// Number and slots of the given leases that have not ended.
     occupied_count: usize,
     occupied_slots: u32,
+    /// The part of these slots that belongs to doubtful attempts.
+    doubtful_slots: u32,
     /// Number of leases of each lane that have not ended.
     lanes: BTreeMap<Lane, u32>,
     /// Tokens of leases that are reported but not yet acknowledged.
@@ -106,7 +110,7 @@ impl LeaseTable {
             slots,
             stage: Stage::Waiting,
             stopped_as: None,
-            doubtful: false,
+            doubtful_us: None,
             postponed: false,
         };
         self.held_tokens.remove(&lease.token);
@@ -145,6 +149,7 @@ impl LeaseTable {
     }
 
     /// Returns the start time and the slots of the attempts that began at `until_ms` or before, the newest first.
+    /// Doubtful ones are left out.
     pub(super) fn running_since(&self, until_ms: u64) -> impl Iterator<Item = (u64, u32)> {
         self.running.range(..=(until_ms, u64::MAX)).rev().map(|(since_ms, token)| (*since_ms, self.given[token].slots))
     }
@@ -165,7 +170,7 @@ impl LeaseTable {
 
     /// Has all running attempts announced again.
     pub(super) fn forget_announcements(&mut self) {
-        self.unannounced.clone_from(&self.running);
+        self.unannounced = &self.running | &self.doubtful;
     }
 
     /// Notes that the attempt of a waiting or postponed lease has started.
@@ -186,7 +191,7 @@ impl LeaseTable {
 
     /// Notes that a running attempt waits again, so that this is announced. A doubtful one is known to wait.
     pub(super) fn postpone(&mut self, token: u64) {
-        if let Some(HeldLease { stage: Stage::Running { since_ms }, doubtful: false, postponed, .. }) =
+        if let Some(HeldLease { stage: Stage::Running { since_ms }, doubtful_us: None, postponed, .. }) =
             self.given.get_mut(&token)
         {
             *postponed = true;
@@ -194,11 +199,17 @@ impl LeaseTable {
         }
     }
 
-    /// Notes that a running attempt is doubtful, so that it is announced again.
-    pub(super) fn doubt(&mut self, token: u64) {
-        if let Some(HeldLease { stage: Stage::Running { since_ms }, doubtful, .. }) = self.given.get_mut(&token) {
-            *doubtful = true;
-            self.unannounced.insert((*since_ms, token));
+    /// Notes that a running attempt is doubtful, so that it is announced again. It leaves its slots to other leases,
+    /// because its check may come only after all of those.
+    pub(super) fn doubt(&mut self, token: u64, wall_us: u64) {
+        let Some(given) = self.given.get_mut(&token) else { return };
+        let Stage::Running { since_ms } = given.stage else { return };
+        self.unannounced.insert((since_ms, token));
+        (given.doubtful_us, given.postponed) = (Some(wall_us), false);
+        if self.running.remove(&(since_ms, token)) {
+            self.doubtful.insert((since_ms, token));
+            self.doubtful_slots += given.slots;
+            leave(&mut self.lanes, given.lane.take());
         }
     }
 
@@ -208,6 +219,9 @@ impl LeaseTable {
         if let Stage::Running { since_ms } = std::mem::replace(&mut given.stage, Stage::Ended) {
             self.running.remove(&(since_ms, token));
             self.unannounced.remove(&(since_ms, token));
+            if self.doubtful.remove(&(since_ms, token)) {
+                self.doubtful_slots -= given.slots;
+            }
         }
         leave(&mut self.lanes, given.lane);
         self.occupied_count -= 1;
@@ -258,6 +272,11 @@ impl LeaseTable {
     /// Returns the number of slots that these leases take or will take.
     pub(super) fn occupied_slots(&self) -> u32 {
         self.occupied_slots
+    }
+
+    /// Returns the part of these slots that belongs to doubtful attempts.
+    pub(super) fn doubtful_slots(&self) -> u32 {
+        self.doubtful_slots
     }
 
     /// Returns the number of leases that have at least `depth` others of their lane before them.

@@ -51,6 +51,8 @@ pub enum Input {
     Doubtful {
         /// Token of its lease.
         token: u64,
+        /// Its duration; 0 if it has ended its process.
+        wall_us: u64,
     },
     /// The attempt waits for another process, which will start it again.
     Postponed {
@@ -220,7 +222,7 @@ impl Agent {
             Input::Message(message) => self.message(now_ms, message),
             Input::KeeperReady => self.keeper_ready(),
             Input::Started { token } => self.started(now_ms, token),
-            Input::Doubtful { token } => self.book.doubt(token),
+            Input::Doubtful { token, wall_us } => self.book.doubt(token, wall_us),
             Input::Postponed { token } => self.book.postpone(token),
             Input::Exited { token, wall_us } => self.exited(token, wall_us),
             Input::NotStarted { token } => self.not_started(now_ms, token),

@@ -1,5 +1,6 @@
 //! Tests the agent against a simulated coordinator and keeper.
 
+mod doubts;
 mod programs;
 
 use muster_proto::v1::coordinator_message::Kind as Said;
@@ -35,7 +36,7 @@ fn say(agent: &mut Agent, now_ms: u64, said: Said) -> Vec<Action> {
 }
 
 fn welcome(session: u64) -> Said {
-    Said::Welcome(Welcome { session, lease_ttl_ms: TTL_MS, heartbeat_ms: 1_000, cluster: String::new() })
+    Said::Welcome(Welcome { session, lease_ttl_ms: TTL_MS, heartbeat_ms: 1_000, ..Welcome::default() })
 }
 
 fn lease(token: u64) -> Lease {

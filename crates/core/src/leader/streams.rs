@@ -1,5 +1,6 @@
 //! Streams of workers, from the hello to their end. A stream belongs to a session once its registration is durable.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_proto::v1::command::Kind;
@@ -35,6 +36,8 @@ pub(super) struct SessionInfo {
     pub(super) sent: SentRuns,
     /// Number of leases that expired since the last heartbeat.
     pub(super) expired: usize,
+    /// Durations of the failures that wait for a check, by token. 0 means that the test has ended its process.
+    pub(super) doubtful_us: BTreeMap<u64, u64>,
 }
 
 impl SessionInfo {
@@ -122,7 +125,8 @@ impl<C: Caller> Leader<C> {
         self.recalls.stream_opened(id);
         self.notify(Notice::Connected { session: id, stream });
         let Timing { lease_ttl_ms, heartbeat_ms, .. } = self.timing;
-        let welcome = Welcome { session: id, lease_ttl_ms, heartbeat_ms, cluster: self.cluster.clone() };
+        let welcome =
+            Welcome { session: id, lease_ttl_ms, heartbeat_ms, cluster: self.cluster.clone(), lists_earlier: true };
         self.send(id, Message::Welcome(welcome));
         self.send_missed(now.state, session, existed);
         early.into_iter().for_each(|input| self.worker_input(now, stream, input));

@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::coordinator_message::Kind as Message;
-use muster_proto::v1::{FinishAttempts, HeartbeatEcho, Reports, Started};
+use muster_proto::v1::{FinishAttempts, HeartbeatEcho, ListEarlier, Reports, Started};
 
 use super::limits::{EARLY_MESSAGES_MAX, REPORTS_IN_FLIGHT_MAX};
 use super::pending::Origin;
 use super::reports::hold_to_limits;
 use super::{Caller, CloseReason, Leader, Notice, Now};
 use crate::State;
+use crate::earlier;
+use crate::state::task::Lease;
 
 /// Message from a worker.
 #[derive(Debug)]
@@ -25,6 +27,8 @@ pub enum WorkerInput {
     Started(Started),
     /// Number of further leases that the worker wants.
     Credits(u32),
+    /// Request for the tests before one that gets a check.
+    ListEarlier(ListEarlier),
 }
 
 impl<C: Caller> Leader<C> {
@@ -51,6 +55,13 @@ impl<C: Caller> Leader<C> {
                 self.sessions.entry(session).and_modify(|info| info.credits = credits);
                 self.plan_due = true;
             }
+            (Some(session), WorkerInput::ListEarlier(request)) => {
+                let doubtful_us =
+                    |lease: Lease| self.sessions.get(&lease.session)?.doubtful_us.get(&lease.token).copied();
+                if let Some(list) = earlier::list(now.state, session, &request, doubtful_us) {
+                    self.send(session, Message::Earlier(list));
+                }
+            }
         }
     }
 
@@ -74,6 +85,10 @@ impl<C: Caller> Leader<C> {
         let attempts: Vec<_> = tokens.into_iter().filter_map(|token| Some((*token, known.leased(*token)?))).collect();
         attempts.iter().for_each(|(token, _)| self.recalls.started(session, *token));
         self.plan_due |= !attempts.is_empty();
+        if let Some(info) = self.sessions.get_mut(&session).filter(|_| !started.doubtful.is_empty()) {
+            info.doubtful_us.extend(started.doubtful.iter().copied().zip(started.doubtful_us.iter().copied()));
+            info.doubtful_us.retain(|token, _| known.holds(*token));
+        }
         let doubtful = started.doubtful.iter().copied().collect();
         let postponed: BTreeSet<_> = started.postponed.iter().collect();
         let (waiting, attempts): (Vec<_>, _) = attempts.into_iter().partition(|(token, _)| postponed.contains(token));

@@ -7,7 +7,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import journal, limits, reordered
+from muster_pytest import journal, limits, reordered, shape
 from muster_pytest.alone import Alone, Failure, failure_in
 from muster_pytest.bottlenecks import Times
 from muster_pytest.gaps import Gaps
@@ -75,6 +75,16 @@ class Checks:
             self.repairs.directory = os.path.dirname(entry["output"])
             plugin: Any = self.config.pluginmanager.get_plugin("muster")
             plugin.watch.opened.note_own(descriptor)
+        if "earlier" in entry:
+            self.note_earlier(entry["earlier"])
+
+    def note_earlier(self, earlier: list[dict[str, Any]]) -> None:
+        """On a cluster, the first test of a shared check brings the tests that other workers have run."""
+        self.sequence.knows_earlier, names = True, shape.Names(self.tests, self.context.list_shape)
+        for test in earlier:
+            name = test["item"] if test["item"] in self.tests else names.own(test["item"], test["index"])
+            if name in self.tests:
+                self.sequence.note_elsewhere(name, test["whole_group"], test["wall_us"])
 
     def has_company(self) -> bool:
         """Whether other tests may have run beside the last one."""
@@ -210,7 +220,7 @@ class Checks:
                 result["may_stop"] = True
         if "doubtful" not in result and (is_known or entry.get("in_order")):
             self.journal.keep_confirmed(failure)
-        if "doubtful" not in result and not is_known and self.lacks_other_files(name):
+        if "doubtful" not in result and not is_known and not self.is_second_opinion(entry) and self.lacks_other_files(name):
             self.journal.keep_unchecked(item.nodeid)
 
     def judge_skip(self, entry: Entry, item: pytest.Item, result: Result) -> None:
@@ -234,9 +244,14 @@ class Checks:
         is_first = entry.get("in_order") and not (entry.get("wide") or entry.get("confirms") or self.was_skipped)
         return bool(is_first) and result["outcome"] != "failed" and self.sequence.lacks_company(entry["item"])
 
+    def is_second_opinion(self, entry: Entry) -> bool:
+        """Whether another worker has checked this failure already."""
+        return bool(entry.get("confirms")) and not self.context.only_worker
+
     def lacks_other_files(self, name: str) -> bool:
         sequence = self.sequence
-        return sequence.only_worker and not sequence.is_in_order() and (self.had_data or not sequence.can_repeat_all(name, estimate=True))
+        has_all = not self.had_data and sequence.knows_earlier and sequence.can_repeat_all(name, estimate=True)
+        return not (has_all or sequence.is_in_order())
 
     def seconds_before(self, entry: Entry) -> float:
         """Time limit for the tests that are repeated before this one."""

@@ -101,7 +101,8 @@ class Replay:
         reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record], skipped)
         reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
         reordered.tell_timed([record["timed"] for record in self.found if "timed" in record])
-        reordered.tell_unchecked({record["unchecked"] for record in self.found if "unchecked" in record})
+        plugin: Any = self.config.pluginmanager.get_plugin("muster")
+        reordered.tell_unchecked({record["unchecked"] for record in self.found if "unchecked" in record}, plugin.context.only_worker)
         databases.tell({record["shared_database"] for record in self.found if "shared_database" in record})
         unrestored.tell([record["unrestored"] for record in self.found if "unrestored" in record])
         ended: dict[int, tuple[child.Node, str | None]] = {}

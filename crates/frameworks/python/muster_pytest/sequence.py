@@ -26,12 +26,14 @@ def file_of(name: str) -> str:
 
 
 class Sequence:
-    """What one process has run. `tests` are the listed tests by name. With other workers, only the order in a file counts."""
+    """What one process has run. `tests` are the listed tests by name."""
 
     def __init__(self, tests: dict[str, pytest.Item], only_worker: bool, slots: int) -> None:
         self.names = list(tests)
         self.positions = {name: position for position, name in enumerate(tests)}
         self.only_worker = only_worker
+        # The board has all earlier tests that have ended. On a cluster, only the process of a shared check is told of those.
+        self.knows_earlier = only_worker
         self.board = Scoreboard(len(tests))
         self.sample = Sample(self.board)
         self.slots = slots
@@ -96,13 +98,28 @@ class Sequence:
         """A repeated test has ended. It does not become a part of the run by that."""
         self.board.seconds[self.positions[name]] = seconds
 
+    def note_elsewhere(self, name: str, whole_group: int, wall_us: int | None) -> None:
+        """A test has run on another worker. Without a duration, it has ended its process there."""
+        position, board = self.positions[name], self.board
+        if board.has_ended(position) or board.is_running(position):
+            return
+        # Whether it has left traces is not known.
+        board.groups[position], board.traces[position] = whole_group, 1
+        if wall_us is None:
+            board.begin(position)
+        else:
+            board.note(position, wall_us / 1e6)
+
     def can_repeat_all(self, name: str, estimate: bool = False) -> bool:
-        return self.only_worker and self.board.is_quick_before(self.positions[name], estimate)
+        position = self.positions[name]
+        # A worker that has seen no earlier test would take them for quick, and repeat a slow test in vain.
+        can_tell = self.knows_earlier or (estimate and self.board.seconds[position] <= limits.EARLIER_S)
+        return can_tell and self.board.is_quick_before(position, estimate)
 
     def plan_sample(self, name: str, start_s: float) -> bool:
         """Whether there is time to check the last test behind a sample."""
         file, end, groups = file_of(name), self.positions[name], self.board.groups
-        if not self.only_worker or file in self.unsampled or end > limits.EARLIER_TESTS_MAX:
+        if file in self.unsampled or end > limits.EARLIER_TESTS_MAX:
             return False
         if self.board.seconds_before(end)[1] > limits.SAMPLE_SLOT_S * self.slots:
             self.unsampled.add(file)
@@ -116,10 +133,10 @@ class Sequence:
 
     def add_sample(self, name: str) -> None:
         """For a test that has ended its process, which could not plan its check."""
-        self.board.planned[self.positions[name]] = self.only_worker and self.positions[name] <= limits.EARLIER_TESTS_MAX
+        self.board.planned[self.positions[name]] = self.knows_earlier and self.positions[name] <= limits.EARLIER_TESTS_MAX
 
     def is_sampled(self, name: str) -> bool:
-        return bool(self.board.planned[self.positions[name]])
+        return self.knows_earlier and bool(self.board.planned[self.positions[name]])
 
     def lacks_company(self, name: str) -> bool:
         company = self.sample.company_before(self.positions[name])

@@ -36,8 +36,6 @@ def test_it_runs_again_behind_those_listed_before_it(suite, keeper):
     assert [result.get("doubtful") for result in first.run("test_a.py::test_sell", "test_a.py::test_closed")] == [True, True]
     results = [keeper.fork(0, 2).run(f"test_a.py::test_{name}", in_order=True)[0] for name in ("sell", "closed")]
     assert [(result["outcome"], "doubtful" in result) for result in results] == [("passed", False), ("failed", False)]
-    # The first test of a file has nothing before it.
-    assert "doubtful" not in first.run("test_b.py::test_other")[0]
 
 
 def test_several_share_what_is_listed_before_them(suite, keeper):
@@ -179,10 +177,16 @@ def test_warnings_of_a_checked_test_count_once(suite, keeper):
     assert "warnings: 2" in keeper.finish()[1]
 
 
+SLOW = "import time, pytest\n@pytest.mark.parametrize('n', range(1500))\ndef test_slow(n): time.sleep(0.1)"
+
+
 def test_checks_of_many_files_share_a_process(suite, keeper):
-    suite(**{f"test_{file}": "".join(f"def test_{test}(): assert False\n" for test in range(2)) for file in range(12)})
+    failing = {f"test_b{file}": "".join(f"def test_{test}(): assert False\n" for test in range(2)) for file in range(12)}
+    suite(test_a=SLOW, **failing)
     names = keeper.load()
-    results = keeper.fork(0, 2).run(*reversed(names))
+    runner = keeper.fork(0, 2)
+    runner.run(names[0])
+    results = runner.run(*reversed(names[-24:]))
     assert [result["shares_check"] for result in results] == [False] * 20 + [True] * 4
 
 
@@ -242,6 +246,30 @@ def test_earlier_files_run_again_and_the_finding_is_kept(suite, keeper):
     assert cached(folder, "confirmed_failures") == ["('test_c.py::test_broken', 1, 'assert False')"]
 
 
+def elsewhere(item, wall_us):
+    return {"item": item, "index": 0, "whole_group": 0, "wall_us": wall_us}
+
+
+@pytest.mark.parametrize(("opening_us", "outcome"), [(1, "passed"), (60_000_000, "failed"), (None, "failed")])
+def test_check_repeats_quick_tests_of_other_workers(suite, keeper, opening_us, outcome):
+    shop(suite)
+    opening, _, selling, _ = keeper.load()
+    assert keeper.fork(0, 2).run(selling)[0]["shares_check"]
+    earlier = [elsewhere(opening, opening_us), elsewhere("test_a.py::test_gone", 1)]
+    (result,) = keeper.fork(1, 2).run(selling, in_order=True, earlier=earlier)
+    assert (result["outcome"], "doubtful" in result) == (outcome, False)
+
+
+def test_check_without_a_list_is_named(suite, keeper):
+    shop(suite)
+    selling = keeper.load()[2]
+    first, checker = keeper.fork(0, 2), keeper.fork(1, 2)
+    first.run(selling)
+    assert checker.run(selling, in_order=True)[0]["outcome"] == "failed"
+    assert [runner.stop() for runner in (first, checker)] == [0, 0]
+    assert "not all earlier tests ran before 1 failure." in keeper.finish()[1]
+
+
 def test_a_confirmed_failure_is_final(suite, keeper):
     cache(shop(suite), "confirmed_failures", ["('test_c.py::test_broken', 1, 'assert False')"])
     names = keeper.load(env=LOCAL)
@@ -277,14 +305,14 @@ def test_a_dependent_file_joins_the_earlier_ones(suite, keeper):
     assert [row["mark"] for row in keeper.rows()] == ["order", "order", "order", ""]
 
 
-def test_slow_earlier_files_are_not_repeated(suite, keeper):
-    slow = "import time, pytest\n@pytest.mark.parametrize('n', range(1500))\ndef test_slow(n): time.sleep(0.1)"
-    suite(test_a=slow, test_b="def test_broken(): assert False")
-    names = keeper.load(env=LOCAL)
+@pytest.mark.parametrize(("env", "cure"), [(LOCAL, "--slots 1."), ({}, "--slots 1 without a cluster.")])
+def test_slow_earlier_files_are_not_repeated(suite, keeper, env, cure):
+    suite(test_a=SLOW, test_b="def test_broken(): assert False")
+    names = keeper.load(env=env)
     runner = keeper.fork(0, 2)
     assert "doubtful" not in runner.run(names[0], names[-1])[1]
     runner.stop()
-    assert "not all earlier tests ran before 1 failure." in keeper.finish()[1]
+    assert f"not all earlier tests ran before 1 failure. If pytest has another result, use {cure}" in keeper.finish()[1]
 
 
 def test_a_failure_from_outside_is_checked_even_in_order(suite, keeper):

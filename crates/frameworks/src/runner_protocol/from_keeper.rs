@@ -93,6 +93,9 @@ pub struct Item {
     /// With `in_order`: the earlier tests of these files run before it, too.
     #[serde(default, skip_serializing_if = "is_default")]
     pub earlier_files: Vec<String>,
+    /// With `in_order`, on a cluster: the tests up to the last one of this batch that have ended on other workers.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub earlier: Option<Vec<EarlierTest>>,
     /// With `in_order`: these tests were killed from outside. They run before it like tests that have ended.
     #[serde(default, skip_serializing_if = "is_default")]
     pub killed: Vec<String>,
@@ -123,6 +126,19 @@ pub struct Item {
     /// Variables that the runner of a suite sets before the test, and keeps.
     #[serde(default, skip_serializing_if = "is_default")]
     pub env: Vec<(String, Option<String>)>,
+}
+
+/// A test that a check may repeat although it ran on another worker.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierTest {
+    /// The framework's name of the test.
+    pub item: String,
+    /// Position of the test in its run.
+    pub index: u32,
+    /// Number of its group if that is never divided, otherwise 0.
+    pub whole_group: u32,
+    /// Its duration; `None` if it has ended its process.
+    pub wall_us: Option<u64>,
 }
 
 impl Item {

@@ -5,7 +5,7 @@ pub mod frame;
 mod from_keeper;
 mod from_runner;
 
-pub use from_keeper::{Batch, Item, KeeperMessage, Place, Program};
+pub use from_keeper::{Batch, EarlierTest, Item, KeeperMessage, Place, Program};
 pub use from_runner::{Expectation, Hello, Ordered, Outcome, RunnerMessage, TestResult};
 pub use muster_proto::SHOWN_FROM;
 

@@ -54,6 +54,8 @@ impl Keeper {
                     self.end_runners(now, &run_id)?;
                 }
             }
+            keeper_request::Kind::Earlier(list) => self.runners.earlier.add(list),
+            keeper_request::Kind::NoEarlier(_) => self.runners.earlier.give_up(),
             keeper_request::Kind::Messenger(messenger) => self.messenger = messenger.argv,
             keeper_request::Kind::Acknowledge(done) => {
                 self.spool.acknowledge(&done.tokens);

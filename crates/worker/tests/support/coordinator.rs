@@ -231,8 +231,14 @@ impl Stream {
 
     pub async fn welcome(&mut self, session: u64) {
         let heartbeat_ms = (self.ttl_ms / 15).max(10);
-        self.say(Said::Welcome(Welcome { session, lease_ttl_ms: self.ttl_ms, heartbeat_ms, cluster: "c".into() }))
-            .await;
+        self.say(Said::Welcome(Welcome {
+            session,
+            lease_ttl_ms: self.ttl_ms,
+            heartbeat_ms,
+            cluster: "c".into(),
+            lists_earlier: false,
+        }))
+        .await;
     }
 
     pub async fn lease(&self, contexts: Vec<RunContext>, leases: Vec<Lease>) {

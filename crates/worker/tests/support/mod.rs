@@ -231,7 +231,7 @@ impl Keeper {
         loop {
             match self.try_event() {
                 Some(keeper_event::Kind::Exited(exited)) => return exited,
-                Some(keeper_event::Kind::Started(_) | keeper_event::Kind::RunnersEnded(_)) => {}
+                Some(_) => {}
                 None => panic!("the keeper is gone"),
             }
         }

@@ -30,7 +30,7 @@ impl Keeper {
             let help = help.into_iter().flatten();
             runner.expected_until_ms.into_iter().chain(runner.interrupt_ms).chain(help).chain(answer)
         });
-        of_runners.chain(self.runners.suites.pauses_end_ms())
+        of_runners.chain(self.runners.suites.pauses_end_ms()).chain(self.runners.earlier.due_ms)
     }
 
     /// Handles runners that have not connected in time, or that hold up tests.
@@ -48,7 +48,7 @@ impl Keeper {
         }
         // After the recalls, which may have freed a group for any runner.
         self.review_head_starts(now);
-        Ok(())
+        self.ask_for_earlier_tests(now)
     }
 
     /// Stops the process of a check that is still repeating the tests before this one. That may take minutes.

@@ -66,9 +66,13 @@ impl Keeper {
         self.doubt_death(start)
     }
 
-    /// Makes an attempt a check, if it is the retry of a reported crash.
+    /// Makes an attempt a check, if it is the retry of a reported crash. Another worker may have reported it.
     pub(in super::super) fn check_retry_of_crash(&mut self, start: &mut Start) {
-        let Some(crashes) = self.runners.crashes.0.get_mut(&run_of(start)) else { return };
+        let run = run_of(start);
+        if start.has_crashed && self.has_other_workers(run) && self.checks_order(run) {
+            self.runners.crashes.0.entry(run).or_default().reported.entry(start.item.clone()).or_insert(true);
+        }
+        let Some(crashes) = self.runners.crashes.0.get_mut(&run) else { return };
         if crashes.reported.get_mut(&start.item).is_some_and(std::mem::take) && crashes.confirmed < CRASHED_CHECKS_MAX {
             self.note_check_of_crash(start);
             self.check_death(start);

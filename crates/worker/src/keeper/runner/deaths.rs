@@ -3,17 +3,24 @@
 use std::io;
 
 use muster_frameworks::pytest;
-use muster_proto::v1::{KeeperStarted, Start, keeper_event};
+use muster_proto::v1::{KeeperStarted, RunnerSpec, Start, keeper_event};
 
 use super::super::state::Keeper;
 use super::waiting::run_of;
 
 impl Keeper {
-    /// Returns true if the order of the run's tests may matter, and can differ from the listed one. On a cluster, a
-    /// check would repeat tests that have ended their process on other workers.
+    /// Returns true if the order of the run's tests may matter, and can differ from the listed one.
     pub(super) fn checks_order(&self, run: u64) -> bool {
-        let spec = self.contexts.get(&run).and_then(Option::as_ref).and_then(|context| context.told().runner.as_ref());
-        !self.is_whole(run) && spec.is_some_and(|spec| pytest::is_here(spec) && !pytest::is_independent(spec))
+        !self.is_whole(run) && self.suite_spec(run).is_some_and(|spec| !pytest::is_independent(spec))
+    }
+
+    /// Returns true for a suite on a cluster.
+    pub(super) fn has_other_workers(&self, run: u64) -> bool {
+        self.suite_spec(run).is_some_and(|spec| !pytest::is_here(spec))
+    }
+
+    fn suite_spec(&self, run: u64) -> Option<&RunnerSpec> {
+        self.contexts.get(&run)?.as_ref()?.told().runner.as_ref().filter(|_| self.is_suite(run))
     }
 
     /// Queues an attempt for its check, without a result.

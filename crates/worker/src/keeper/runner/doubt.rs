@@ -122,8 +122,10 @@ impl Keeper {
     fn is_due(&self, start: &Start) -> bool {
         let run = run_of(start);
         let is_first_death = self.runners.crashes.is_reported(start) || self.runners.hangs.is_first(start);
-        let stops_early = self.runners.stop_early.contains(&run) || is_first_death;
-        self.runners.suites.waiting_of(run) == 0 || (stops_early && !self.has_earlier_tests(start, true))
+        let stops_early =
+            self.runners.stop_early.contains(&run) || is_first_death || self.runners.earlier.is_urgent(run);
+        let is_last = self.runners.suites.waiting_of(run) == 0 && !self.expects_more_tests(run);
+        (is_last || (stops_early && !self.has_earlier_tests(start, true))) && !self.lacks_earlier_tests(start)
     }
 
     fn has_shared_check_running(&self, run: u64) -> bool {
@@ -135,8 +137,10 @@ impl Keeper {
     pub(super) fn makes_way_for_check(&self, run: u64) -> bool {
         let is_shared = |start: &&Start| run_of(start) == run && self.shares_check(start) == Some(true);
         let first = || self.queue.iter().filter(is_shared).min_by_key(|start| index_of(start));
+        let is_urgent = |start: &Start| self.runners.earlier.is_urgent(run) && !self.has_earlier_tests(start, true);
         !self.runners.doubtful.is_empty()
-            && (self.has_shared_check_running(run) || first().is_some_and(|start| self.is_due(start)))
+            && (self.has_shared_check_running(run)
+                || first().is_some_and(|start| self.is_due(start) || is_urgent(start)))
     }
 
     /// Returns true if a test is in doubt, and its check cannot begin yet.
@@ -168,7 +172,8 @@ impl Keeper {
         let is_alone = self.shares_check(&first) == Some(true);
         let is_ready = |start: &Start| {
             let shares = self.shares_check(start) == Some(true);
-            (is_alone || !shares) && !self.has_earlier_tests(start, shares) && !self.waits_for_its_turn(start, None)
+            let can_share = !shares || (is_alone && !self.lacks_earlier_tests(start));
+            can_share && !self.has_earlier_tests(start, shares) && !self.waits_for_its_turn(start, None)
         };
         let (mut batch, rest): (Vec<Start>, Vec<Start>) =
             queue.partition(|start| self.are_checked_together(&first, start) && is_ready(start));

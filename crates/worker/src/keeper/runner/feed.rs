@@ -19,7 +19,7 @@ use super::parts::in_parts;
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
 use super::process::{Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
-use super::waiting::run_of;
+use super::waiting::{index_of, run_of};
 use crate::limits::{
     RUNNER_BATCH_ITEM_BYTES_MAX, RUNNER_CONNECT_MS_MAX, RUNNER_DEATHS_IDLE_MAX, RUNNER_HOLD_MS_MAX,
     RUNNER_TOGETHER_ITEM_BYTES_MAX,
@@ -160,9 +160,9 @@ impl Keeper {
         // One process repeats the earlier tests for the whole batch.
         let wide =
             batch.iter().any(|start| self.runners.doubtful.get(&(run, start.token)).is_some_and(|check| check.wide));
+        let mut earlier = self.begin_check(&batch);
         let program = self.program(first).cloned();
-        let gpus = if self.is_whole(run) { self.gpu_variables(slot) } else { Vec::new() };
-        let gpus: Vec<_> = gpus.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        let gpus = self.gpus_of_whole_suite(run, slot);
         let (Some(runner), Some(hub)) = (&mut self.slots[slot].runner, &mut self.runners.hub) else { return };
         let paths: Vec<(String, String)> =
             batch.iter().map(|start| paths_of(start, &self.options.metrics_dir)).collect();
@@ -178,23 +178,23 @@ impl Keeper {
                 let (token, item, confirms) = (start.token, start.item.clone(), start.confirms);
                 let settled = self.runners.checked.is_settled(start);
                 let earlier_files = if start.has_passed { start.earlier_files.clone() } else { Vec::new() };
-                let index = start.task.unwrap_or_default().index;
                 Item {
                     token,
                     item,
-                    index,
+                    index: index_of(start),
                     output,
                     metrics,
                     in_order,
                     catches_up,
                     earlier_files,
+                    earlier: earlier.take(),
                     killed: if in_order { self.runners.killed.to_repeat(run) } else { Vec::new() },
                     wide,
                     whole_group,
                     settled,
                     confirms,
                     others,
-                    leads: index < leads_until,
+                    leads: index_of(start) < leads_until,
                     timeout_ms: start.timeout_ms,
                     traceparent,
                     env: if start.gpus > 0 { gpus.clone() } else { Vec::new() },
@@ -217,6 +217,12 @@ impl Keeper {
         if !told {
             self.runner_is_lost(slot, now);
         }
+    }
+
+    /// Returns the variables for the slot's GPUs, if its runner has been loaded without them.
+    fn gpus_of_whole_suite(&self, run: u64, slot: usize) -> Vec<(String, Option<String>)> {
+        let variables = if self.is_whole(run) { self.gpu_variables(slot) } else { Vec::new() };
+        variables.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
     /// Answers a runner that asks for tests while there are none for it.

@@ -56,7 +56,9 @@ impl Keeper {
     /// Notes that this runner was stopped for a hang. Returns true if its test must not get a result before a check.
     pub(super) fn note_hang(&mut self, runner: &Runner) -> bool {
         let Some(start) = runner.current.front().map(|test| &test.start) else { return false };
-        let (may_be_divided, checks_order) = (self.may_hang_by_division(runner), self.checks_order(runner.run));
+        let may_be_divided = self.may_hang_by_division(runner);
+        // On a cluster, each worker would be held up by a true timeout once more.
+        let checks_order = self.checks_order(runner.run) && !self.has_other_workers(runner.run);
         let hangs = self.runners.hangs.0.entry(runner.run).or_default();
         if hangs.limited.remove(&start.token) {
             hangs.is_confirmed = true;

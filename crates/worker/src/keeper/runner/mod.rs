@@ -13,6 +13,7 @@ mod crashes;
 mod database;
 mod deaths;
 mod doubt;
+mod earlier;
 mod early;
 mod elsewhere;
 mod ends;
@@ -81,6 +82,7 @@ pub(super) struct Runners {
     killed: killed::Killed,
     crashes: crashes::Crashes,
     hangs: hangs::Hangs,
+    pub(super) earlier: earlier::Earlier,
     pub(super) interrupted: interrupted::Interrupted,
     pub(super) suites: Suites,
 }
@@ -132,6 +134,7 @@ impl Runners {
         self.killed.forget(run);
         self.crashes.forget(run);
         self.hangs.forget(run);
+        self.earlier.forget(run);
         self.interrupted.forget(run);
         self.checked.forget(run);
         self.groups_that_go_on.retain(|(of, _)| *of != run);

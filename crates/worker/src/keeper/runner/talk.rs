@@ -281,21 +281,30 @@ impl Keeper {
             result.collided || has_caught_up || current.start.confirms || !self.is_of_suite(&current.start);
         let check = Check {
             shared: result.shares_check,
-            needs_process: needs_process || result.widens,
+            // A runner that catches up would leave out the tests of other workers.
+            needs_process: needs_process || result.widens || (result.shares_check && self.has_other_workers(test.0)),
             wide: result.widens,
             runs_later_tests: result.early_teardown,
         };
         let is_wider = |before| check.is_wider_than(before);
         if result.doubtful && !current.revoked && self.runners.doubtful.insert(test, check).is_none_or(is_wider) {
             self.runners.stop_early.extend(result.may_stop.then_some(test.0));
+            if check.shared && self.repeats_other_workers(test.0) {
+                self.runners.earlier.note_doubt(test.0, now.monotonic_ms);
+            }
             self.drop_printed(slot_number, result);
+            let doubtful_us = clock::monotonic_us().saturating_sub(current.started_us).max(1);
             self.wait_for_check(current.start, check);
-            let doubtful = KeeperStarted { token: result.token, doubtful: true, ..KeeperStarted::default() };
+            let doubtful =
+                KeeperStarted { token: result.token, doubtful: true, doubtful_us, ..KeeperStarted::default() };
             return self.link.push(keeper_event::Kind::Started(doubtful));
         }
         let was_checked = self.runners.doubtful.remove(&test).is_some() || has_caught_up;
         if was_checked && !current.start.confirms && result.outcome != Outcome::Skipped {
             self.runners.checked.note(&current.start, result.outcome != Outcome::Passed);
+        }
+        if result.outcome == Outcome::Passed {
+            self.runners.earlier.note_pass(test.0);
         }
         self.settle(slot_number, current, result, was_checked);
         Ok(())

@@ -1,0 +1,82 @@
+//! Tests of pytest suites on a cluster whose tests need an earlier test that another worker has run.
+
+use crate::support::nodes::Nodes;
+use crate::support::{Done, Sandbox};
+
+/// The code of a test does not show muster what these functions share.
+const SHOP: &str = "\
+import os, time
+def meet(name, count):
+    with open(f'$DIR/{name}.ran', 'a') as file: file.write('once\\n')
+    while sum(each.endswith('.ran') for each in os.listdir('$DIR')) < count: time.sleep(0.01)
+def stock(): return vars(time).setdefault('stock', [])
+";
+
+/// Gives each test a file and a worker: none goes on before all have begun.
+fn run(tests: &[(&str, &str)], options: &str) -> Option<(Sandbox, Done)> {
+    let python = crate::support::python::python()?;
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let _workers: Vec<_> = tests.iter().map(|(name, _)| nodes.worker(&sandbox, name, "--slots 1")).collect();
+    sandbox.write("project/pytest.ini", "[pytest]\npythonpath = shop\n");
+    sandbox.write("project/shop/shop.py", SHOP.replace("$DIR", &sandbox.path("").to_string_lossy()));
+    for (name, body) in tests {
+        let head = "import os, threading, pytest\nfrom shop import meet, stock\n";
+        let text = format!("{head}def test_{name}():\n    meet('{name}', {})\n    {body}\n", tests.len());
+        sandbox.write(&format!("project/test_{name}.py"), text);
+    }
+    let line = format!("{} --python {} {options}", nodes.line("run"), python.display());
+    let mut command = sandbox.muster(line.split_whitespace());
+    command.current_dir(sandbox.path("project"));
+    let done = sandbox.start_command("run", command).wait();
+    Some((sandbox, done))
+}
+
+const FILLS: (&str, &str) = ("a", "stock().append('pen')");
+
+#[test]
+fn failure_is_checked_after_other_workers_tests() {
+    let Some((_, done)) = run(&[FILLS, ("b", "assert stock()")], "") else { return };
+    done.exits(0).says("2 selected = 2 passed").says("passed in pytest's: test_b.py::test_b");
+}
+
+#[test]
+fn check_repeats_a_test_that_awaits_its_own() {
+    let tests = [FILLS, ("b", "stock().append(stock()[0])"), ("c", "assert len(stock()) == 2")];
+    let Some((_, done)) = run(&tests, "-- -x") else { return };
+    done.exits(0).says("3 selected = 3 passed");
+}
+
+#[test]
+fn true_failure_is_checked_and_confirmed_once() {
+    let Some((sandbox, done)) = run(&[FILLS, ("b", "assert len(stock()) == 2")], "") else { return };
+    done.exits(1).says("2 selected = 1 passed + 1 failed").does_not_say("not all earlier tests ran");
+    assert_eq!(["a.ran", "b.ran"].map(|name| sandbox.lines(name).len()), [2, 3]);
+}
+
+#[test]
+fn skip_for_lack_of_data_is_checked() {
+    let Some((_, done)) = run(&[FILLS, ("b", "if not (items := stock()): pytest.skip('no items')")], "") else {
+        return;
+    };
+    done.exits(0).says("2 selected = 2 passed");
+}
+
+#[test]
+fn retry_of_a_crash_follows_the_earlier_tests() {
+    let Some((_, done)) = run(&[FILLS, ("b", "stock() or os._exit(3)")], "") else { return };
+    done.exits(0).says("2 selected = 1 passed + 1 flaky");
+}
+
+#[test]
+fn deadlocked_test_is_checked() {
+    let Some((_, done)) = run(&[FILLS, ("b", "stock() or threading.Event().wait()")], "") else { return };
+    done.exits(0).says("2 selected = 2 passed");
+}
+
+#[test]
+fn independent_tests_are_not_repeated() {
+    let Some((sandbox, done)) = run(&[FILLS, ("b", "assert stock()")], "--independent") else { return };
+    done.exits(1).says("2 selected = 1 passed + 1 failed");
+    assert_eq!(sandbox.lines("a.ran").len(), 1);
+}
