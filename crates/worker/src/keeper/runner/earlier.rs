@@ -28,8 +28,9 @@ struct OfRun {
     /// Time from which this worker counts as having no more tests, unless one comes.
     idle_ms: u64,
     is_idle: bool,
-    /// Number of failures in doubt since the last pass or the last urgent check, and the number of such checks.
+    /// Number of failures in doubt since the last pass or check.
     streak: u32,
+    /// Number of checks that such a streak has made urgent.
     urgent_checks: u32,
     /// Set while a check is urgent: the end of its wait for the list.
     urgent_until_ms: Option<u64>,
@@ -113,11 +114,9 @@ impl Keeper {
     /// Call when a runner gets this batch. Returns the tests that its check may repeat; `None` if it gets no list.
     pub(super) fn begin_check(&mut self, batch: &[Start]) -> Option<Vec<runner_protocol::EarlierTest>> {
         let first = batch.first().filter(|first| self.shares_check(first) == Some(true))?;
-        self.runners
-            .earlier
-            .runs
-            .entry(run_of(first))
-            .and_modify(|known| (known.streak, known.urgent_until_ms) = (0, None));
+        if let Some(known) = self.runners.earlier.runs.get_mut(&run_of(first)) {
+            (known.streak, known.urgent_until_ms) = (0, None);
+        }
         let known = self.runners.earlier.runs.get(&run_of(first)).filter(|known| !known.is_lost)?;
         let last = batch.iter().map(index_of).max()?;
         let describe = |test: &EarlierTest| runner_protocol::EarlierTest {
