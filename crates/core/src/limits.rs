@@ -98,10 +98,10 @@ pub const VOTE_WORN_BY_PASSES: u32 = 4;
 pub const CIRCUIT_REASON_BYTES_MAX: usize = 512;
 /// A pass after a failure is checked behind earlier files of the suite, until they add up to this time.
 pub const EARLIER_FILES_US: u64 = 30_000_000;
-/// A list of earlier tests ends once their names have this size. The worker then asks for the rest.
-pub const EARLIER_LIST_BYTES: usize = 256 << 10;
 /// Earlier tests in which those files are looked for.
 pub const EARLIER_FILES_TESTS_MAX: usize = 10_000;
+/// A list of earlier tests ends once their names have this size. The worker then asks for the rest.
+pub const EARLIER_LIST_BYTES: usize = 256 << 10;
 /// Failures of a run that another worker may be asked to confirm, even if `CONFIRMATIONS_PERCENT` allows fewer.
 pub const CONFIRMATIONS_MIN: u64 = 20;
 /// Failures of a run that another worker may be asked to confirm, in percent of the run's tasks.
