@@ -6,6 +6,7 @@ use crate::support::{Done, Sandbox};
 /// The code of a test does not show muster what these functions share.
 const SHOP: &str = "\
 import os, time
+checked = '$DIR/checked'
 def meet(name, count):
     with open(f'$DIR/{name}.ran', 'a') as file: file.write('once\\n')
     while sum(each.endswith('.ran') for each in os.listdir('$DIR')) < count: time.sleep(0.01)
@@ -21,7 +22,7 @@ fn run(tests: &[(&str, &str)], options: &str) -> Option<(Sandbox, Done)> {
     sandbox.write("project/pytest.ini", "[pytest]\npythonpath = shop\n");
     sandbox.write("project/shop/shop.py", SHOP.replace("$DIR", &sandbox.path("").to_string_lossy()));
     for (name, body) in tests {
-        let head = "import os, threading, pytest\nfrom shop import meet, stock\n";
+        let head = "import os, threading, time, pytest\nfrom shop import checked, meet, stock\n";
         let text = format!("{head}def test_{name}():\n    meet('{name}', {})\n    {body}\n", tests.len());
         sandbox.write(&format!("project/test_{name}.py"), text);
     }
@@ -33,6 +34,12 @@ fn run(tests: &[(&str, &str)], options: &str) -> Option<(Sandbox, Done)> {
 }
 
 const FILLS: (&str, &str) = ("a", "stock().append('pen')");
+/// A test that passes, and five that fail. The second run of the last one makes the file `checked`.
+const FIVE_FAILURES: &str = "pass
+@pytest.mark.parametrize('number', range(5))
+def test_fails(number):
+    if number == 4: open(checked if os.path.exists(checked + '.once') else checked + '.once', 'w').close()
+    assert False";
 
 #[test]
 fn failure_is_checked_after_other_workers_tests() {
@@ -52,6 +59,14 @@ fn true_failure_is_checked_and_confirmed_once() {
     let Some((sandbox, done)) = run(&[FILLS, ("b", "assert len(stock()) == 2")], "") else { return };
     done.exits(1).says("2 selected = 1 passed + 1 failed").does_not_say("not all earlier tests ran");
     assert_eq!(["a.ran", "b.ran"].map(|name| sandbox.lines(name).len()), [2, 3]);
+}
+
+/// The worker may be broken, so it must not keep its failures to itself.
+#[test]
+fn failures_in_a_row_do_not_await_a_slow_test() {
+    let waits = "while not os.path.exists(checked): time.sleep(0.01)";
+    let Some((_, done)) = run(&[("a", waits), ("b", FIVE_FAILURES)], "") else { return };
+    done.exits(1).says("7 selected = 2 passed + 5 failed").says("not all earlier tests ran before 5 failures");
 }
 
 #[test]

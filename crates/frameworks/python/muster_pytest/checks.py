@@ -220,7 +220,7 @@ class Checks:
                 result["may_stop"] = True
         if "doubtful" not in result and (is_known or entry.get("in_order")):
             self.journal.keep_confirmed(failure)
-        if "doubtful" not in result and not is_known and not self.is_second_opinion(entry) and self.lacks_other_files(name):
+        if "doubtful" not in result and not is_known and not self.is_second_opinion(entry) and self.lacks_other_files(entry):
             self.journal.keep_unchecked(item.nodeid)
 
     def judge_skip(self, entry: Entry, item: pytest.Item, result: Result) -> None:
@@ -248,9 +248,11 @@ class Checks:
         """Whether another worker has checked this failure already."""
         return bool(entry.get("confirms")) and not self.context.only_worker
 
-    def lacks_other_files(self, name: str) -> bool:
+    def lacks_other_files(self, entry: Entry) -> bool:
         sequence = self.sequence
-        has_all = not self.had_data and sequence.knows_earlier and sequence.can_repeat_all(name, estimate=True)
+        has_all = not self.had_data and sequence.knows_earlier and sequence.can_repeat_all(entry["item"], estimate=True)
+        # A worker is not told of tests that need a lock, or for which it has stopped waiting.
+        has_all &= sequence.only_worker or sequence.board.begun_before(sequence.last) >= entry.get("index", 0)
         return not (has_all or sequence.is_in_order())
 
     def seconds_before(self, entry: Entry) -> float:

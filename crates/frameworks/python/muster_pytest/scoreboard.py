@@ -89,6 +89,9 @@ class Scoreboard:
         later = self.seconds[position + 1 :].tobytes()
         return later != bytes(len(later))
 
+    def begun_before(self, position: int) -> int:
+        return position - self.seconds[:position].tolist().count(0)
+
     def running_before(self, position: int) -> int:
         return sum(map(self.is_running, range(position)))
 

@@ -260,12 +260,13 @@ def test_check_repeats_quick_tests_of_other_workers(suite, keeper, opening_us, o
     assert (result["outcome"], "doubtful" in result) == (outcome, False)
 
 
-def test_check_without_a_list_is_named(suite, keeper):
+@pytest.mark.parametrize("told", [{}, {"earlier": [], "index": 1}])
+def test_check_that_lacks_tests_is_named(suite, keeper, told):
     shop(suite)
     selling = keeper.load()[2]
     first, checker = keeper.fork(0, 2), keeper.fork(1, 2)
     first.run(selling)
-    assert checker.run(selling, in_order=True)[0]["outcome"] == "failed"
+    assert checker.run(selling, in_order=True, **told)[0]["outcome"] == "failed"
     assert [runner.stop() for runner in (first, checker)] == [0, 0]
     assert "not all earlier tests ran before 1 failure." in keeper.finish()[1]
 

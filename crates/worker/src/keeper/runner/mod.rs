@@ -13,8 +13,8 @@ mod crashes;
 mod database;
 mod deaths;
 mod doubt;
-mod earlier;
-mod early;
+mod earlier_tests;
+mod early_runners;
 mod elsewhere;
 mod ends;
 mod failure_limit;
@@ -82,7 +82,7 @@ pub(super) struct Runners {
     killed: killed::Killed,
     crashes: crashes::Crashes,
     hangs: hangs::Hangs,
-    pub(super) earlier: earlier::Earlier,
+    pub(super) earlier: earlier_tests::Earlier,
     pub(super) interrupted: interrupted::Interrupted,
     pub(super) suites: Suites,
 }
