@@ -36,11 +36,16 @@ if TYPE_CHECKING:
 SHARING = (
     ("stepwise", "--stepwise", "goes on from the first test that failed"),
     ("session_timeout", "--session-timeout", "limits the time of all tests together"),
+    ("max_warnings", "--max-warnings", "counts the warnings of all tests together"),
+    ("max_suite_reruns", "--max-suite-reruns", "limits the reruns of all tests together"),
+    ("fail_on_flaky", "--fail-on-flaky", "looks for reruns of all tests at the end"),
     ("setupshow", "--setup-show", "shows in which order fixtures are made"),
     ("codspeed", "--codspeed", "measures speed, which tests beside it would change"),
     ("profile", "--profile", "measures one process"),
     ("profile_svg", "--profile-svg", "measures one process"),
 )
+# Without the option, a setting of the same name counts.
+ALSO_SETTINGS = ("session_timeout", "max_warnings")
 # By these the suite's own files begin and end something for the whole session.
 BEGINS = ("pytest_configure", "pytest_sessionstart")
 ENDS = ("pytest_sessionfinish", "pytest_unconfigure")
@@ -96,9 +101,12 @@ def of_failures(session: pytest.Session) -> str:
 
 
 def of_options(config: pytest.Config) -> str:
-    option = config.option
-    for dest, name, why in SHARING:
-        if getattr(option, dest, None):
+    for dest, flag, why in SHARING:
+        name, value = flag, getattr(config.option, dest, None)
+        if value is None and dest in ALSO_SETTINGS and dest in config._parser._inidict:
+            name, value = dest, config.getini(dest)
+        # A limit of 0 is the same for each process as for all together.
+        if value and value != "0":
             return f"{name} {why}"
     name = rewriting.asked_by(config)
     return f"{name} rewrites files that tests share" if name else ""

@@ -56,6 +56,33 @@ def test_options_of_pytest_that_depend_on_the_order(reason, option):
     assert option in reason(option, test_a=TEST)
 
 
+@pytest.mark.parametrize("option", ["--fail-on-flaky", "--max-suite-reruns=1"])
+def test_options_about_all_reruns(reason, option):
+    if option.partition("=")[0] not in Path(pytest.importorskip("pytest_rerunfailures").__file__).read_text():
+        pytest.skip("pytest-rerunfailures is too old")
+    assert option.partition("=")[0] in reason("-p", "pytest_rerunfailures", option, test_a=TEST)
+
+
+@pytest.mark.skipif(not hasattr(pytest.ExitCode, "MAX_WARNINGS_ERROR"), reason="pytest is too old")
+@pytest.mark.parametrize(
+    ("arguments", "name"),
+    [
+        ("--max-warnings=1", "--max-warnings"),
+        ("-o max_warnings=1", "max_warnings"),
+        ("-o max_warnings=0", ""),
+        ("-o max_warnings=1 --max-warnings=0", ""),
+    ],
+)
+def test_a_limit_of_warnings_above_zero(reason, arguments, name):
+    assert reason(*arguments.split(), test_a=TEST).partition(" ")[0] == name
+
+
+def test_a_session_timeout_in_the_configuration(reason):
+    if not hasattr(pytest.importorskip("pytest_timeout"), "SESSION_TIMEOUT_DESC"):
+        pytest.skip("pytest-timeout is too old")
+    assert "session_timeout" in reason("-p", "pytest_timeout", "-o", "session_timeout=600", test_a=TEST)
+
+
 @pytest.mark.parametrize(
     ("condition", "waits"), [("nextitem is None", True), ("not nextitem", True), ("not nextitem or nextitem.cls != item.cls", False)]
 )
