@@ -10,6 +10,10 @@ import pytest
 PLUGINS = ("rerunfailures", "pytest_rerunfailures", "flaky", "flaky.flaky_pytest_plugin")
 # True if pytest-rerunfailures starts a server for the workers of pytest-xdist.
 HAS_SERVER = "HAS_PYTEST_HANDLECRASHITEM"
+# With this function, pytest-rerunfailures takes back the subtests of an attempt that it repeats.
+FORGETS_SUBTESTS = "_remove_failed_subtest_reports_from_stats"
+# In a worker, pytest-rerunfailures reports a failed attempt only if this function finds pytest-xdist.
+FINDS_XDIST = "works_with_current_xdist"
 RETRY_REPORT = "muster_retry_report"
 
 
@@ -25,10 +29,17 @@ class Attempts:
         if result.excinfo is None and result.get_result().failed:
             self.runner.attempt_failed = True
 
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.outcome == "rerun" and hasattr(sys.modules.get("pytest_rerunfailures"), FORGETS_SUBTESTS):
+            self.runner.reports[:] = [each for each in self.runner.reports if not hasattr(each, "context") or each.skipped]
+
 
 def watch(config, runner):
     if any(config.pluginmanager.hasplugin(name) for name in PLUGINS):
         config.pluginmanager.register(Attempts(runner), "muster_attempts")
+    module = sys.modules.get("pytest_rerunfailures")
+    if hasattr(module, FINDS_XDIST):
+        setattr(module, FINDS_XDIST, lambda: True)
 
 
 def retry_report() -> io.StringIO | None:

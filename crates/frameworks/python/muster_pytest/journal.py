@@ -9,7 +9,10 @@ import mmap
 import os
 import pickle
 import struct
+import sys
 import time
+
+import pytest
 
 from muster_pytest import beside, junit, limits, warned
 
@@ -67,6 +70,23 @@ def wants_all(config):
 def names_known_to_fail(config):
     plugin = config.pluginmanager.getplugin("lfplugin")
     return frozenset(str(name) for name in getattr(plugin, "lastfailed", ()) or ())
+
+
+def subtest_counts(config: pytest.Config) -> dict[object, int]:
+    """How many subtests of each test have failed. By this, pytest's reporter turns a test that has passed into a failure."""
+    key = getattr(sys.modules.get("_pytest.subtests"), "failed_subtests_key", None)
+    return {} if key is None else config.stash.get(key, {})
+
+
+def subtest_key(test: "pytest.Item | pytest.TestReport") -> object:
+    return getattr(test, "id" if hasattr(pytest.Item, "id") else "nodeid")
+
+
+def failed_subtests(item: pytest.Item, reports: "list[pytest.TestReport]") -> int:
+    """As pytest had counted them when the test's call ended. Its own count includes the teardown and muster's earlier attempts."""
+    calls = (index for index, report in enumerate(reports) if report.when == "call" and not hasattr(report, "context"))
+    failed = sum(report.failed and hasattr(report, "context") for report in reports[: max(calls, default=0)])
+    return failed and min(failed, subtest_counts(item.config).get(subtest_key(item), 0))
 
 
 def encode(record):
@@ -136,12 +156,14 @@ class Journal:
         failed = [report for report in reports if report.failed]
         if failed:
             self.failing.add(nodeid)
-        if not (self.all or self.failing.has(nodeid)):
+        if not (self.all or self.failing.has(nodeid) or any(report.outcome == "rerun" for report in reports)):
             reports = [report for report in reports if report.failed or (self.lists_xfails and hasattr(report, "wasxfail"))]
         if reports:
             serialise = self.config.hook.pytest_report_to_serializable
             kept = [serialise(config=self.config, report=report) for report in reports]
             record = {"test": self.name, "nodeid": nodeid, "location": item.location, "reports": kept}
+            if failed and (count := failed_subtests(item, reports)):
+                record["failed_subtests"] = count
             if self.registries:
                 record["beside"] = [beside.of(report, self.registries) for report in reports]
             self.append(record)

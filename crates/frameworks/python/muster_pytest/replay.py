@@ -137,6 +137,8 @@ class Replay:
                 report.node = node
                 report.worker_id, report.testrunuid = node.workerinput["workerid"], node.workerinput["testrunuid"]
             beside.restore(report, kept)
+            if "failed_subtests" in record:
+                journal.subtest_counts(self.config)[journal.subtest_key(report)] = record["failed_subtests"]
             hook.pytest_runtest_logreport(report=report)
         if self.all:
             hook.pytest_runtest_logfinish(**place)
