@@ -15,6 +15,8 @@ run: tests may have changed either.
     process_limit.py  ... and how many processes they allow
     junit.py        ... and who writes the JUnit file
     twins.py        packages that are in the working directory and also installed
+    moved.py        the path of the project on a worker, and its original one
+    editable.py     ... at which editable installs point
 
     listing.py      the list of tests
     shape.py        ... and names that differ each time it is made
@@ -90,6 +92,7 @@ run: tests may have changed either.
     gaps.py         ... and which after a kill
     repeater.py     runs the earlier tests for a check
     attempts.py     ... without recording them again
+    spare.py        whether a runner that has run them already can wait for a check
     sequence.py     whether tests ran in the order of the listing
     scoreboard.py   ... and what all runners know of each test
     sample.py       ... and which of them run again if they are slow

@@ -6,7 +6,22 @@ import sys
 
 import pytest
 
-from muster_pytest import bundle, capture, closing, disguise, environment, frozen, native, opened, pools, processes, shutdown, tracers, wire
+from muster_pytest import (
+    bundle,
+    capture,
+    closing,
+    disguise,
+    editable,
+    environment,
+    frozen,
+    native,
+    opened,
+    pools,
+    processes,
+    shutdown,
+    tracers,
+    wire,
+)
 from muster_pytest.plugin import Plugin
 from muster_pytest.twins import Twins
 
@@ -20,12 +35,15 @@ TEARDOWN_FAILED = 87
 def run(arguments):
     """Runs pytest with `arguments` in the role that the environment names. The exit code; a runner does not return."""
     context = environment.take()
+    arguments = [context.move.original_argument(word) for word in arguments]
+    context.move.keep_names()
     pools.let_sleep(context)
     _hidden = disguise.hide_modules()
     disguise.become_command(arguments)
     tracers.forget_muster()
     if not context.one_slot:
         frozen.freeze()
+    editable.follow(context.move)
     twins = Twins()
     twins.follow_arguments(arguments)
     plugin = Plugin(context, twins)
@@ -46,8 +64,7 @@ def run(arguments):
         plugin.watch.opened.note_own(plugin.runner.connection.descriptor)
         if not plugin.whole:
             plugin.runner.journal.keep_left(left + processes.threads_left(plugin.runner))
-            own = filter(None, (plugin.runner.context.stdio, context.directory, os.devnull))
-            leave(exit_code_of_runner(plugin, code), plugin, tuple(own))
+            leave(exit_code_of_runner(plugin, code), plugin, plugin.runner.context.own_paths)
         processes.tell(left)
         plugin.watch.opened.note_own(plugin.runner.words.descriptor)
     if plugin.template is not None:

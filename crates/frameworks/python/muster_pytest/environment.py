@@ -9,8 +9,9 @@ import uuid
 
 import _pytest
 
-from muster_pytest import anew, opened
+from muster_pytest import anew, opened, shape
 from muster_pytest.fork_aware import ForkAware
+from muster_pytest.moved import Move
 from muster_pytest.owners import Owners
 
 _getpid = os.getpid
@@ -36,6 +37,8 @@ PRIVATE = (
     "MUSTER_ONLY_WORKER",
     "MUSTER_DEFAULT_SLOTS",
     "MUSTER_FAILURES_MAX",
+    "MUSTER_ORIGINAL_ROOT",
+    "MUSTER_WORKER_ROOT",
 )
 # By which muster gives all processes of a run the same hashes, where the user has not; what tests start has its own.
 HASH_SEED = "1597334677"
@@ -77,7 +80,8 @@ class Context:
         self.test_s = int(given.get("MUSTER_TEST_MS") or 0) / 1000
         # For up to this time, only the first runner gets tests.
         self.head_start_ms = int(given.get("MUSTER_HEAD_START_MS") or 0) if self.role == "template" else 0
-        self.list_shape = given.get("MUSTER_LIST_SHAPE", "")
+        self.move = Move(given.get("MUSTER_ORIGINAL_ROOT", ""), given.get("MUSTER_WORKER_ROOT", ""))
+        self.list_shape = shape.Listed(given.get("MUSTER_LIST_SHAPE", ""), self.move)
         # Whether the template writes a bundle of its reports.
         self.bundles = bool(given.get("MUSTER_BUNDLE")) and self.role in ("template", "runner")
         # For the role `report`: the paths of all bundles, as JSON.
@@ -96,6 +100,11 @@ class Context:
         self.children = ()
         # Of the template: its child that is muster's own; 0 without one.
         self.helper = 0
+
+    @property
+    def own_paths(self) -> tuple[str, ...]:
+        """The files that muster keeps open in a runner begin with one of these."""
+        return tuple(filter(None, (self.stdio, self.directory, os.devnull)))
 
 
 def take():

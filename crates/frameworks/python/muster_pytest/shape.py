@@ -1,4 +1,4 @@
-"""Finds tests whose names change with each loading, because a parameter is the time, a UUID or a long random number.
+"""Finds tests whose names change with each loading, because a parameter is the time, a UUID, a long random number or a path.
 
 Other differences mean that this machine has other tests, which must not get the results of the listed ones.
 """
@@ -8,12 +8,14 @@ from __future__ import annotations
 import re
 import zlib
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from muster_pytest import limits
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+
+    from muster_pytest.moved import Move
 
 NUMBER = re.compile(r"[0-9a-fA-F.-]+")
 
@@ -29,18 +31,32 @@ def of(names: Iterable[str]) -> str:
     return f"{zlib.crc32(chr(0).join(map(masked, names)).encode()):08x}"
 
 
-class Names:
-    """`listed` is the shape of the run's list; empty if the positions of its tests are not known."""
+class Listed(NamedTuple):
+    """What is known of the run's list."""
 
-    def __init__(self, tests: Iterable[str], listed: str) -> None:
+    # Empty if the positions of its tests are not known.
+    shape: str
+    move: Move
+
+
+class Names:
+    def __init__(self, tests: Iterable[str], listed: Listed) -> None:
         self.tests = tests
-        self.listed = listed
+        self.shape, self.move = listed
+
+    @cached_property
+    def by_original(self) -> dict[str, str]:
+        return {self.move.original_name(name): name for name in self.tests} if self.move else {}
 
     @cached_property
     def by_position(self) -> list[str]:
-        return list(self.tests) if self.listed and self.listed == of(self.tests) else []
+        # A list that was made on a worker may have the paths of a copy.
+        is_same = self.shape and self.shape in (of(self.tests), of(map(self.move.original_name, self.tests)))
+        return list(self.tests) if is_same else []
 
     def own(self, name: str, position: int) -> str:
         """The name that a listed test has in this process."""
+        if name in self.by_original:
+            return self.by_original[name]
         same = self.by_position[position : position + 1]
-        return same[0] if same and masked(same[0]) == masked(name) else name
+        return same[0] if same and masked(name) in (masked(same[0]), masked(self.move.original_name(same[0]))) else name

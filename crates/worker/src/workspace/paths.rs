@@ -1,21 +1,31 @@
 //! Maps paths of the machine that submitted a run to paths on this machine.
 
 use bytes::Bytes;
+use muster_frameworks::pytest;
 use muster_proto::v1::{CommandSpec, EnvVar, Lease, RunContext, RunnerSpec, TestProgram};
+
+/// Variables that tell pytest's plugin the old and the new path of the project.
+const ROOTS: [&str; 2] = ["MUSTER_ORIGINAL_ROOT", "MUSTER_WORKER_ROOT"];
 
 /// Directories that have another path on this worker, each with its new path.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Paths {
     /// Pairs of old and new path. The longest old path is first, because it may be inside another one.
     moved: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The variables of [`ROOTS`]. Empty if the project has not moved.
+    roots: Vec<EnvVar>,
 }
 
 impl Paths {
-    /// Stores the old and new paths of directories. Directories that have not moved are ignored.
+    /// Stores the old and new paths of directories, the project first. Directories that have not moved are ignored.
     pub(crate) fn new(places: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Self {
-        let mut moved: Vec<_> = places.into_iter().filter(|(from, to)| from != to).collect();
+        let mut moved: Vec<_> = places.into_iter().collect();
+        let project = moved.iter().take(1).filter(|(from, to)| from != to).flat_map(|(from, to)| [from, to]);
+        let roots =
+            project.zip(ROOTS).map(|(path, key)| EnvVar { key: key.into(), value: path.clone().into() }).collect();
+        moved.retain(|(from, to)| from != to);
         moved.sort_by(|(one, _), (other, _)| other.len().cmp(&one.len()).then_with(|| one.cmp(other)));
-        Self { moved }
+        Self { moved, roots }
     }
 
     /// Leaves a directory inside a moved one where it is.
@@ -70,9 +80,12 @@ impl Paths {
         }
         self.bytes(&mut context.cwd);
         self.env(&mut context.env);
-        let Some(RunnerSpec { argv, env, programs, .. }) = &mut context.runner else { return };
+        let Some(RunnerSpec { plugin, argv, env, programs, .. }) = &mut context.runner else { return };
         argv.iter_mut().for_each(|word| self.bytes(word));
         self.env(env);
+        if plugin == pytest::PLUGIN {
+            env.extend_from_slice(&self.roots);
+        }
         for TestProgram { argv, cwd, env, .. } in programs {
             argv.iter_mut().for_each(|word| self.string(word));
             self.string(cwd);
@@ -85,10 +98,13 @@ impl Paths {
         if self.moved.is_empty() {
             return;
         }
-        let Some(CommandSpec { argv, cwd, env, list: _ }) = &mut lease.command else { return };
+        let Some(CommandSpec { argv, cwd, env, list }) = &mut lease.command else { return };
         argv.iter_mut().for_each(|word| self.bytes(word));
         self.bytes(cwd);
         self.env(env);
+        if list.as_ref().is_some_and(|list| list.framework == pytest::PLUGIN) {
+            env.extend_from_slice(&self.roots);
+        }
     }
 }
 
@@ -132,6 +148,20 @@ mod tests {
         for (text, expected) in cases {
             assert_eq!(mapped(text), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn only_pytest_is_told_of_a_moved_project() {
+        let told = |plugin: &str, project: &[u8]| {
+            let paths = Paths::new([(b"/p".to_vec(), project.to_vec()), (b"/target".to_vec(), b"/t".to_vec())]);
+            let runner = RunnerSpec { plugin: plugin.into(), ..RunnerSpec::default() };
+            let mut context = RunContext { runner: Some(runner), ..RunContext::default() };
+            paths.context(&mut context);
+            context.runner.expect("it stays").env.into_iter().map(|variable| variable.value).collect::<Vec<_>>()
+        };
+        assert_eq!(told(pytest::PLUGIN, b"/w"), ["/p", "/w"]);
+        assert!(told(pytest::PLUGIN, b"/p").is_empty());
+        assert!(told("other", b"/w").is_empty());
     }
 
     #[test]
