@@ -1,5 +1,7 @@
 //! Tests of pytest suites on a cluster whose tests need an earlier test that another worker has run.
 
+use std::path::Path;
+
 use crate::support::nodes::Nodes;
 use crate::support::{Done, Sandbox};
 
@@ -26,16 +28,21 @@ fn run(tests: &[(&str, &str)], options: &str) -> Option<(Sandbox, Done)> {
         let text = format!("{head}def test_{name}():\n    meet('{name}', {})\n    {body}\n", tests.len());
         sandbox.write(&format!("project/test_{name}.py"), text);
     }
+    let done = run_project(&sandbox, &nodes, python, options);
+    Some((sandbox, done))
+}
+
+fn run_project(sandbox: &Sandbox, nodes: &Nodes, python: &Path, options: &str) -> Done {
     let line = format!("{} --python {} {options}", nodes.line("run"), python.display());
     let mut command = sandbox.muster(line.split_whitespace());
     command.current_dir(sandbox.path("project"));
-    let done = sandbox.start_command("run", command).wait();
-    Some((sandbox, done))
+    sandbox.start_command("run", command).wait()
 }
 
 const FILLS: (&str, &str) = ("a", "stock().append('pen')");
 /// A test that passes, and five that fail. The second run of the last one makes the file `checked`.
 const FIVE_FAILURES: &str = "pass
+pytestmark = pytest.mark.xdist_group('b')
 @pytest.mark.parametrize('number', range(5))
 def test_fails(number):
     if number == 4: open(checked if os.path.exists(checked + '.once') else checked + '.once', 'w').close()
@@ -94,4 +101,20 @@ fn independent_tests_are_not_repeated() {
     let Some((sandbox, done)) = run(&[FILLS, ("b", "assert stock()")], "--independent") else { return };
     done.exits(1).says("2 selected = 1 passed + 1 failed");
     assert_eq!(sandbox.lines("a.ran").len(), 1);
+}
+
+/// A second worker would not run the first test, so the teardown would pass there.
+#[test]
+fn failure_of_a_suite_in_one_process_is_final() {
+    let Some(python) = crate::support::python::python() else { return };
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let _workers = ["a", "b"].map(|name| nodes.worker(&sandbox, name, "--slots 1"));
+    let fixture =
+        "@pytest.fixture(scope='session')\ndef pool():\n    taken = []\n    yield taken\n    assert not taken\n";
+    sandbox.write("project/conftest.py", format!("import pytest\n{fixture}"));
+    sandbox.write("project/test_a.py", "def test_a(pool): pool.append(1)\n");
+    sandbox.write("project/test_b.py", "def test_b(pool): pass\n");
+    let done = run_project(&sandbox, &nodes, python, "");
+    done.exits(1).says("all tests run in one process").says("2 selected = 1 passed + 1 failed");
 }

@@ -77,7 +77,7 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
         (runner.writes_in_copy, runner.writes) = (is_lost && !writes.is_empty(), writes);
     }
     if is_whole_list {
-        draft.options().groups_pinned = group_by.is_pinned();
+        draft.options().groups_pinned = group_by.is_pinned() || stays_on_one_worker(draft, header);
         if options.max_fail == 0 {
             draft.options().max_fail = header.maxfail;
         }
@@ -86,6 +86,16 @@ pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -
     }
     let imported = header.imported.iter().map(PathBuf::from).collect();
     Ok(Selected { tasks, headline, imported, written, ..Selected::default() })
+}
+
+/// Returns true if a suite in one process must not go to a second worker. That one would lack what earlier tests have
+/// left, so that a failure could pass there. A run that an older muster has begun keeps its setting.
+fn stays_on_one_worker(draft: &Draft<'_>, header: &Header) -> bool {
+    let Goal::Run { existing, .. } = &draft.goal else { return false };
+    let held = existing.as_ref().and_then(|run| run.options.as_ref());
+    draft.context.place.cluster.is_some()
+        && !header.one_process.is_empty()
+        && held.is_none_or(|held| held.groups_pinned)
 }
 
 /// Decides whether pytest ends once for all workers of a cluster. Returns the options whose files the workers write.
