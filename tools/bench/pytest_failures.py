@@ -34,6 +34,7 @@ PROGRAM = "not __import__('subprocess').call(['sh', '-c', 'sleep 0.02; false'])"
 # The files, and the arguments of pytest.
 SUITES: dict[str, tuple[Files, list[str]]] = {
     "one-failure": (modules() | {"test_5.py": module(100, "number < 99")}, []),
+    "last-test": (modules() | {"test_7.py": module(100, "number < 99")}, []),
     "long-suite": ({f"test_{number:02}.py": module(100) for number in range(30)} | {"test_25.py": module(100, "number < 99")}, []),
     "exit-first": (modules() | {"test_5.py": module(100, "number < 99")}, ["-x"]),
     "every-tenth": (modules("number % 10"), []),

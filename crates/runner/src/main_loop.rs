@@ -42,7 +42,7 @@ impl Runner {
     fn serve(&mut self) -> io::Result<()> {
         let mut libtest = Libtest::default();
         loop {
-            self.link.say(&RunnerMessage::Want { items: BATCH_ITEMS_MAX, ordered: Ordered::No })?;
+            self.link.say(&RunnerMessage::Want { items: BATCH_ITEMS_MAX, ordered: Ordered::No, can_wait: false })?;
             let Some(Batch { items, program, alone, company, more: _ }) = self.next_batch()? else { return Ok(()) };
             let program = program.ok_or_else(|| io::Error::other("the program of the tests is unknown"))?;
             let program = match muster_frameworks::described::resolve(program) {

@@ -5,6 +5,7 @@ but its teardown; a `Following` is passed as `nextitem` and answers when it is a
 """
 
 import functools
+from collections.abc import Callable
 
 import _pytest.fixtures
 import _pytest.nodes
@@ -61,11 +62,16 @@ class Idle:
 
 def shares_something(session, item, idle):
     """Whether what `item` shares with other tests has anything to tear down. True if that cannot be told."""
+    return has_teardown(session, idle, lambda node: node is not item)
+
+
+def has_teardown(session: object, idle: Idle, counts: Callable[[object], bool]) -> bool:
+    """The same for those of the nodes that are set up for which `counts` is true."""
     stack = getattr(getattr(session, "_setupstate", None), "stack", None)
     if not isinstance(stack, dict):
         return True
     for node, entry in stack.items():
-        if node is item:
+        if not counts(node):
             continue
         try:
             finalizers = entry[0]

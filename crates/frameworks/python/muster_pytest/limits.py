@@ -36,6 +36,9 @@ SAMPLE_FILES_S = 3
 # Time for the tests of a sample that have left traces, and for each of its two other parts.
 SAMPLE_TRACES_S = 2.0
 SAMPLE_OTHERS_S = 0.3
+# A runner in pytest's order is kept for a check if its tests took this long. More would leave no time for the rest of `EARLIER_S`.
+SPARE_S_MIN = 0.25
+SPARE_S_MAX = 3
 # Objects that are searched for the parts of an object, to order their finalizers.
 FINALIZER_OBJECTS_MAX = 100
 # Globals that are looked at after each test.

@@ -21,6 +21,7 @@ from muster_pytest.ports import Ports
 from muster_pytest.repeater import Repeater
 from muster_pytest.setups import Setups
 from muster_pytest.shown import Shown
+from muster_pytest.spare import Spare
 from muster_pytest.stops import Stops
 from muster_pytest.teardowns import DOUBT, Teardowns
 from muster_pytest.unrestored import Unrestored
@@ -89,7 +90,7 @@ class Runner:
         self.unrestored, self.screenshots = Unrestored(), Screenshots()
         self.has_siblings = context.slots > 1
         self.repeater, self.teardowns, self.stops = Repeater(self), Teardowns(self), Stops(self)
-        self.limit = FailureLimit(self)
+        self.limit, self.spare = FailureLimit(self), Spare(self)
         self.words = self.captured = self.allure = self.shown = None
         # By these a test ends the whole session.
         self.endings = (pytest.exit.Exception, KeyboardInterrupt, session.Interrupted, session.Failed)
@@ -127,7 +128,8 @@ class Runner:
             self.want()
 
     def want(self) -> None:
-        self.connection.send({"type": "want", "items": limits.AHEAD_MAX, "ordered": self.checks.sequence.ordered()})
+        state = {"ordered": self.checks.sequence.ordered(), "can_wait": self.spare.can_wait()}
+        self.connection.send({"type": "want", "items": limits.AHEAD_MAX, **state})
         self.wanting = True
 
     def knows_more(self):
@@ -206,6 +208,7 @@ class Runner:
             if self.drained:
                 self.give_back()
                 self.drained = False
+            self.wanting &= not self.spare.must_ask_again
             self.ask()
             if not self.knows_more():
                 self.hear()
@@ -246,7 +249,7 @@ class Runner:
         self.item = test
         self.journal.begin(entry["item"])
         if test is None or isinstance(test, Stand):
-            result, text = self.stand_in(entry, test)
+            result, text = stand_in.result_of(self, entry, test)
         elif spared:
             result, text = self.first_failure(entry, test, spared)
         else:
@@ -277,16 +280,6 @@ class Runner:
         else:
             self.connection.send(result)
         self.token = None
-
-    def stand_in(self, entry, stand):
-        """The result of what is no test of pytest's."""
-        if stand is None:
-            return stand_in.of_missing(entry["item"], self.tests, self.config.rootpath), ""
-        result = stand_in.of_module(stand)
-        if stand.report.skipped:
-            return result, ""
-        self.stop_if_due(result)
-        return result, self.renderer.render([stand.report], "", entry.get("color"))
 
     def first_failure(self, entry: dict[str, object], item: pytest.Item, reports: list[pytest.TestReport]) -> tuple[dict[str, object], str]:
         result = outcome.result_of(item, reports, self.places)

@@ -8,7 +8,7 @@ import weakref
 from time import monotonic
 from typing import TYPE_CHECKING
 
-from muster_pytest import limits
+from muster_pytest import environment, gathering, limits
 
 if TYPE_CHECKING:
     import pytest
@@ -19,6 +19,11 @@ if TYPE_CHECKING:
 IMPORT_LOCKS = getattr(importlib._bootstrap, "_module_locks", {}) if sys.implementation.name == "cpython" else {}
 
 
+def is_installed(function: object) -> bool:
+    plain = gathering.unwrap(function)
+    return plain is not None and environment.installed(plain.__code__.co_filename)
+
+
 class Setups:
     """What a runner has set up for its whole session."""
 
@@ -26,13 +31,16 @@ class Setups:
         self.idle = idle
         self.seconds = 0.0
         self.have_teardown = False
+        # One of the fixtures is the suite's own.
+        self.have_own = False
         # To the lock of the outermost import in progress.
         self.importing: weakref.ref[object] | None = None
 
     def add(self, seconds: float, fixture: pytest.FixtureDef[object] | None = None) -> None:
         self.seconds += seconds
-        if fixture is not None and not self.idle.gives_nothing_back(fixture):
-            self.have_teardown = True
+        if fixture is not None:
+            self.have_teardown |= not self.idle.gives_nothing_back(fixture)
+            self.have_own |= not is_installed(fixture.func)
 
     def note_import(self, name: str) -> None:
         """Call when an import begins. A wrapper around it would show in tracebacks and warnings, so its lock tells its end."""

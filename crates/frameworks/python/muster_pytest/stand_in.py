@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from difflib import get_close_matches
 from itertools import islice
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from muster_pytest import limits, outcome
 
@@ -13,6 +13,17 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from muster_pytest.listing import Stand
+
+
+def result_of(runner: Any, entry: dict[str, Any], stand: Stand | None) -> tuple[dict[str, object], str]:
+    """Returns the output, too."""
+    if stand is None:
+        return of_missing(entry["item"], runner.tests, runner.config.rootpath), ""
+    result = of_module(stand)
+    if stand.report.skipped:
+        return result, ""
+    runner.stop_if_due(result)
+    return result, runner.renderer.render([stand.report], "", entry.get("color"))
 
 
 def nearest(name: str, others: Collection[str]) -> list[str]:

@@ -74,7 +74,10 @@ mod tests {
         let read = |bytes: &[u8]| take::<RunnerMessage>(&mut bytes.into());
         let whole = frame(r#"{"type":"want"}"#);
         assert!((0..whole.len()).all(|end| matches!(read(&whole[..end]), Ok(None))));
-        assert_eq!(read(&whole).expect("whole"), Some(RunnerMessage::Want { items: 1, ordered: Default::default() }));
+        assert_eq!(
+            read(&whole).expect("whole"),
+            Some(RunnerMessage::Want { items: 1, ordered: Default::default(), can_wait: false })
+        );
         for wrong in [frame(r#"{"type":"rubbish"}"#), frame("rubbish"), vec![0xff; 4]] {
             assert!(read(&wrong).is_err());
         }

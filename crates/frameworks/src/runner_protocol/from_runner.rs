@@ -57,6 +57,9 @@ pub enum RunnerMessage {
         /// How far the runner has run its tests as the framework would have.
         #[serde(default, skip_serializing_if = "is_default")]
         ordered: Ordered,
+        /// True if it can wait for a check as a spare, while a new process takes its slot.
+        #[serde(default, skip_serializing_if = "is_default")]
+        can_wait: bool,
     },
     /// A test begins.
     Start {

@@ -6,7 +6,7 @@ use super::super::needs::Needs;
 use super::super::start_check::StartCheck;
 use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
-use super::process::{Runner, Stage};
+use super::process::{CanWait, Runner, Stage};
 use super::waiting::run_of;
 
 /// Next use of a free slot.
@@ -39,6 +39,7 @@ enum Use {
 impl Keeper {
     /// Returns the next use of a free slot: the first entry in the queue that can use it.
     pub(in super::super) fn next_for_free_slot(&mut self, now: Now) -> Next {
+        self.stop_useless_spares(now);
         if let Some(run) = self.suite_for_free_slot(now, true) {
             return Next::Suite(run);
         }
@@ -167,7 +168,11 @@ impl Keeper {
 
     /// Returns true if the slot's runner is idle and blocks work that it will not take itself.
     fn is_in_the_way(&self, slot: usize, now: Now) -> bool {
-        if !self.slots[slot].runner.as_ref().is_some_and(Runner::is_free) {
+        if !self.slots[slot]
+            .runner
+            .as_ref()
+            .is_some_and(|runner| runner.is_free() && runner.can_wait != CanWait::Perhaps)
+        {
             return false;
         }
         let mut others = self.queue.iter().filter(|start| !self.would_take(slot, start));

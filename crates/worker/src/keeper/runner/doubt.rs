@@ -153,7 +153,7 @@ impl Keeper {
                 let runner = slot.runner.as_ref().filter(|runner| runner.run == run);
                 runner.is_some_and(|runner| !runner.is_idle() || runner.isolated || slot.held.needs() == ORDINARY)
             };
-            return self.slots.iter().any(is_in_the_way) || !self.is_due(start);
+            return self.slots.iter().any(is_in_the_way) || self.has_ending_spare(run) || !self.is_due(start);
         }
         let mut reserved = self.runners_of(run).flat_map(|runner| &runner.reserved);
         reserved.any(|first| self.are_checked_together(first, start))

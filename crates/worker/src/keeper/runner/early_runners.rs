@@ -14,14 +14,19 @@ use super::templates::{Role, printed_to};
 use crate::limits::RUNNER_STOP_MS_MAX;
 
 impl Early {
+    pub(super) fn is_usable(&self) -> bool {
+        !self.is_ending && self.process.root_is_alive()
+    }
+
     fn kill(&mut self, now: Now) {
         self.is_ending = true;
         self.process.kill(StopCause::Revoked, now.monotonic_ms);
     }
 
-    fn has_failed_at_its_end(&self) -> bool {
+    fn has_ended_badly(&self) -> bool {
         let was_stopped = self.is_ending && self.process.cause() != StopCause::Revoked;
-        self.has_loaded && was_stopped && self.process.root_status() != (0, 0)
+        let is_lost = self.spare.is_some() && !self.is_ending && !self.process.is_forsaken();
+        is_lost || (self.has_loaded && was_stopped && self.process.root_status() != (0, 0))
     }
 }
 
@@ -42,7 +47,7 @@ impl Template {
 
     /// Takes the runner with this number. It has not loaded the suite with a slot's GPUs, so such a slot gets none.
     pub(super) fn take_early(&mut self, number: usize, has_gpus: bool, now: Now) -> Option<Early> {
-        let is_fit = |early: &Early| early.number == number && !early.is_ending && early.process.root_is_alive();
+        let is_fit = |early: &Early| early.number == number && early.spare.is_none() && early.is_usable();
         let at = self.early.iter().position(is_fit)?;
         if has_gpus {
             self.early[at].kill(now);
@@ -72,7 +77,8 @@ impl Keeper {
                 Ok(pid) => self.process(id, pid, now),
                 Err(error) => return complain(&format!("cannot start a runner while the suite is loaded: {error}")),
             };
-            let early = Early { id, number, stdio_path, process, has_loaded: false, want: None, is_ending: false };
+            let early =
+                Early { id, number, stdio_path, process, has_loaded: false, want: None, is_ending: false, spare: None };
             if let Some(template) = self.runners.templates.get_mut(run_id) {
                 template.early.push(early);
             }
@@ -106,7 +112,7 @@ impl Keeper {
             let is_over = |early: &mut Early| !early.process.root_is_alive() && self.orphans.none_of(&early.process);
             for early in template.early.extract_if(.., is_over).collect::<Vec<_>>() {
                 self.runners.hub.iter_mut().for_each(|hub| hub.forget(early.id));
-                if early.has_failed_at_its_end() {
+                if early.has_ended_badly() {
                     template.note_bad_end(&early.process, &early.stdio_path);
                 }
                 discard_stdio(&early.stdio_path);

@@ -17,7 +17,7 @@ use super::super::state::{Keeper, Now};
 use super::doubt::company_of;
 use super::parts::in_parts;
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
-use super::process::{Origin, Runner, Stage, Stay};
+use super::process::{CanWait, Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
 use super::waiting::{index_of, run_of};
 use crate::limits::{
@@ -212,7 +212,7 @@ impl Keeper {
         if whole {
             runner.claims.insert(group);
         }
-        runner.catch_up.said = None;
+        (runner.catch_up.said, runner.can_wait) = (None, CanWait::No);
         runner.fed.extend(batch);
         if !told {
             self.runner_is_lost(slot, now);
@@ -304,16 +304,19 @@ impl Keeper {
         let id = self.runners.new_id();
         let stdio_path = self.stdio_path_of(id);
         let (cookie, number, slots) = (self.cookie_of(id), self.runner_number(run, slot), self.runners_max(run));
+        let may_be_spare = env.is_empty() && alone.is_some_and(|at| self.shares_check(&self.queue[at]) == Some(true));
         let Some(template) = self.template_of(now, run)? else { return Ok(()) };
         let Stage::Ready { runners: origin } = template.stage else { return Ok(()) };
         let (template_id, run_id) = (template.id, template.context.told().run_id.clone());
         let loaded = if origin == Origin::Template { template.process.take() } else { None };
         let id = if origin == Origin::Template { template_id } else { id };
-        let early = template.take_early(number, !env.is_empty(), now);
+        let early = template.take_spare(may_be_spare).or_else(|| template.take_early(number, !env.is_empty(), now));
+        let stdio_told_bytes = early.as_ref().and_then(|early| early.spare).map_or(0, |spare| spare.stdio_told_bytes);
         let (id, stdio_path) = early.as_ref().map_or((id, stdio_path), |early| (early.id, early.stdio_path.clone()));
         let (early, want) = early.map_or((None, None), |early| (Some(early.process), early.want));
         let mut runner = Runner {
-            expected_until_ms: (origin == Origin::Forked).then_some(now.monotonic_ms + RUNNER_CONNECT_MS_MAX),
+            expected_until_ms: (origin == Origin::Forked && early.is_none())
+                .then_some(now.monotonic_ms + RUNNER_CONNECT_MS_MAX),
             isolated: alone.is_some(),
             takes: 1,
             group: group.unwrap_or(0),
@@ -325,6 +328,7 @@ impl Keeper {
             run_id: run_id.clone(),
             number,
             stdio_path,
+            stdio_told_bytes,
             ..Runner::default()
         };
         let made = if early.is_some() {

@@ -33,6 +33,7 @@ mod pick;
 mod process;
 mod recall;
 mod second_load;
+mod spare;
 mod stretch;
 mod stuck;
 mod suite;

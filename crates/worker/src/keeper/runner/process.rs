@@ -68,7 +68,7 @@ pub(crate) struct Template {
     pub(super) second_load: SecondLoad,
     /// The test after whose hang the slots got no new runners, and its sign.
     pub(super) stuck: Option<String>,
-    /// Runners that began to load the suite before the template was ready, and have no slot yet.
+    /// Runners without a slot: those that began to load the suite before the template was ready, or a spare.
     pub(super) early: Vec<Early>,
     /// The suite's own limit of runners at once.
     pub(super) runners_max: Option<NonZeroUsize>,
@@ -88,6 +88,28 @@ pub(super) struct Early {
     pub(super) want: Option<RunnerMessage>,
     /// True if it was told to end, or was killed.
     pub(super) is_ending: bool,
+    /// Set if it has had a slot, and now waits for a check.
+    pub(super) spare: Option<Spare>,
+}
+
+/// What the keeper knows of a spare, besides its process.
+#[derive(Clone, Copy)]
+pub(super) struct Spare {
+    pub(super) run: u64,
+    /// Index of its last test.
+    pub(super) last: u32,
+    /// As in [`Runner`].
+    pub(super) stdio_told_bytes: u64,
+}
+
+/// Whether a runner can become a spare, by its last `want`.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum CanWait {
+    #[default]
+    No,
+    /// It will ask again after its teardown.
+    Perhaps,
+    Yes,
 }
 
 /// Outcome of the runners that load the suite themselves.
@@ -157,6 +179,7 @@ pub(crate) struct Runner {
     pub(super) at: Option<u64>,
     pub(super) opening: Opening,
     pub(super) catch_up: CatchUp,
+    pub(super) can_wait: CanWait,
     /// Time when the runner was made, on the monotonic clock.
     pub(super) since_ms: u64,
     /// True if the runner was told that no tests follow the ones it has.

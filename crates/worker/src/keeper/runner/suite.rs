@@ -112,10 +112,14 @@ impl Keeper {
         if !yields && !must_wait && self.catch_up(slot, now) {
             return true;
         }
+        let may_wait = !(yields || must_wait);
         let yields = yields || self.makes_way_for_check(run);
         let mut next = if yields || must_wait { Vec::new() } else { self.next_of_suite(slot, now) };
         next.truncate(takes);
         self.keep_listed_order(slot, &mut next, now);
+        if may_wait && self.keep_as_spare(slot, next.first().copied(), now) {
+            return true;
+        }
         if next.is_empty() || !self.provide_amounts(slot, run, &next, now) {
             self.nothing_of_suite(slot, now, yields);
             return true;
@@ -167,7 +171,7 @@ impl Keeper {
 
     /// Returns true if a new process may take the runner's slot. Leases may come one by one and in any order, so not
     /// each of them gets one.
-    fn can_be_replaced(&self, runner: &Runner, now: Now) -> bool {
+    pub(super) fn can_be_replaced(&self, runner: &Runner, now: Now) -> bool {
         let Some(suite) = self.runners.suites.known.get(&runner.run) else { return false };
         let is_rare = suite.runners <= QUICK_RENEWALS_PER_SLOT * self.runners_max(runner.run)
             || runner.since_ms + SUITE_TURN_MS <= now.monotonic_ms;
@@ -186,8 +190,8 @@ impl Keeper {
         let pace = self.pace(runner.run);
         let others = self.stands(runner.run, Some(slot), now);
         let next = stretch::next(&suite.waiting, self.stand(runner, now), &others, pace);
-        let renews =
-            next.first().is_some_and(|first| self.goes_back(runner, *first) && self.can_be_replaced(runner, now));
+        let goes_back = |first: &u64| self.goes_back(runner, *first) && self.can_be_replaced(runner, now);
+        let renews = next.first().is_some_and(|first| goes_back(first) || self.becomes_spare(runner, *first, now));
         if renews && stretch::is_nearly_done(&suite.waiting, &others, pace) { Vec::new() } else { next }
     }
 
@@ -281,7 +285,7 @@ impl Keeper {
     }
 
     /// Returns true if tests wait that belong in this runner's process.
-    fn must_go_on(&self, runner: &Runner) -> bool {
+    pub(super) fn must_go_on(&self, runner: &Runner) -> bool {
         let Some(suite) = self.runners.suites.known.get(&runner.run) else { return false };
         if self.is_whole(runner.run) {
             return !suite.waiting.is_empty();

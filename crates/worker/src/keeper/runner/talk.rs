@@ -10,7 +10,7 @@ use super::super::complain;
 use super::super::state::{Keeper, Now};
 use super::order::Check;
 use super::pick::program_of;
-use super::process::{Current, Opening, Origin, Runner, Stage};
+use super::process::{CanWait, Current, Opening, Origin, Runner, Stage};
 use crate::limits::{RUNNER_RECONNECT_MS_MAX, SESSION_OVER_MS};
 use crate::system::clock;
 use crate::system::procfs;
@@ -94,7 +94,9 @@ impl Keeper {
     pub(super) fn runner_said(&mut self, slot: usize, now: Now, said: Option<RunnerMessage>) -> io::Result<()> {
         match said {
             Some(RunnerMessage::Hello(hello)) => return self.runner_came(slot, now, &hello),
-            Some(RunnerMessage::Want { items, ordered }) => self.runner_wants(slot, now, items, ordered),
+            Some(RunnerMessage::Want { items, ordered, can_wait }) => {
+                self.runner_wants(slot, now, items, ordered, can_wait)
+            }
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
             Some(RunnerMessage::Companion {}) => self.companion_moved(slot, now),
             Some(RunnerMessage::Database { shared }) => self.note_database(slot, shared),
@@ -168,7 +170,7 @@ impl Keeper {
         self.wait_again(rest)
     }
 
-    fn runner_wants(&mut self, slot: usize, now: Now, items: u32, ordered: Ordered) {
+    fn runner_wants(&mut self, slot: usize, now: Now, items: u32, ordered: Ordered, can_wait: bool) {
         self.note_loaded(slot);
         let slot = &mut self.slots[slot];
         let Some(runner) = &mut slot.runner else { return };
@@ -178,6 +180,7 @@ impl Keeper {
         (runner.wants, runner.takes) = (true, items);
         // Otherwise more tests were on their way, and it asks again after them.
         runner.catch_up.said = runner.fed.is_empty().then_some(ordered);
+        runner.can_wait = CanWait::of(runner, can_wait);
         if runner.is_idle() && runner.told_drained {
             // It has torn down what its group shares.
             runner.opening.group = 0;
