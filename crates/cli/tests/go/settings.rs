@@ -58,3 +58,22 @@ fn workspace_root_runs_all_its_modules() {
     module.muster(&["run"]).exits(0);
     assert_eq!(module.tasks().into_keys().collect::<Vec<_>>(), ["libs/two TestB", "one/p TestA"]);
 }
+
+#[test]
+fn import_paths_and_files_select_packages() {
+    let Some(module) = module(".") else { return };
+    for paths in [&["m/p"][..], &["p/p.go", "p/p_test.go"]] {
+        module.muster(&[&["run"][..], paths].concat()).exits(0);
+        assert_eq!(module.tasks().into_keys().collect::<Vec<_>>(), ["p TestA"]);
+    }
+    for typo in ["m/typo", "p/typo.go", "tests/test_typo.py"] {
+        module.muster(&["run", typo]).exits(4).says("nothing selected");
+    }
+}
+
+#[test]
+fn import_paths_work_in_a_workspace() {
+    let Some(module) = module("one") else { return };
+    module.sandbox.write("go.work", "go 1.19\nuse (\n\t./one\n)\n");
+    module.muster(&["run", "m/p"]).exits(0).says("1 selected = 1 passed");
+}
