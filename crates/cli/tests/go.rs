@@ -1,6 +1,7 @@
 //! Runs the projects below `fixtures/go` with muster. Each test must end as the fixture's model says, and passed tests
 //! must run only once.
 
+mod coverage;
 mod json;
 mod linking;
 mod notes;

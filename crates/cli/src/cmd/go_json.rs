@@ -94,7 +94,9 @@ impl Printer<'_> {
             None => self.output(row).await?,
         }
         self.json.end_task(row, report)?;
-        outputs::covered(row).map_or(Ok(()), |covered| self.json.add_line(&format!("coverage: {covered}")))
+        // The output of a whole package has this line already.
+        let covered = outputs::covered(row).filter(|_| !test.is_empty());
+        covered.map_or(Ok(()), |covered| self.json.add_line(&format!("coverage: {covered}")))
     }
 
     async fn output(&mut self, row: &TaskRow) -> io::Result<()> {

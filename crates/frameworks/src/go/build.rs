@@ -73,7 +73,7 @@ pub(super) fn run(mut command: Command, stop: &Stop, tell: &mut dyn FnMut(&[u8])
     let mut line = Vec::new();
     while said.read_until(b'\n', &mut line).is_ok_and(|count| count > 0) {
         if is_of_interest(&line) {
-            tell(&line);
+            tell(as_coverage(&line).as_ref().map_or(&line[..], String::as_bytes));
         }
         line.clear();
     }
@@ -88,6 +88,12 @@ pub(super) fn run(mut command: Command, stop: &Stop, tell: &mut dyn FnMut(&[u8])
 /// did not run yet, or that it has none.
 fn is_of_interest(line: &[u8]) -> bool {
     ![&b"ok  \t"[..], b"?   \t", b"PASS\n", b"FAIL\n"].iter().any(|start| line.starts_with(start))
+}
+
+/// Returns Go's line with the coverage of a package without tests, in the form of muster's other such lines.
+fn as_coverage(line: &[u8]) -> Option<String> {
+    let (package, told) = str::from_utf8(line).ok()?.strip_prefix('\t')?.split_once("\t\tcoverage: ")?;
+    Some(format!("coverage: {} · {package}\n", told.trim_end()))
 }
 
 #[cfg(test)]

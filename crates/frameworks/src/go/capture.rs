@@ -8,9 +8,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use super::link;
 use super::request::KEEP_VARIABLE;
 use super::starts::ring;
+use super::{cover, link};
 use crate::capture::{FILE_VARIABLE, Start, finish, here, note, program, text};
 
 /// File that Go puts beside each program: the source of its `main`, which names all tests.
@@ -23,7 +23,11 @@ pub fn program_main(words: impl Iterator<Item = OsString>) -> ExitCode {
         let (home, notes) = (var(KEEP_VARIABLE)?, var(FILE_VARIABLE)?);
         let kept = keep(Path::new(&program), Path::new(&home))
             .map_err(|error| format!("cannot keep {program} in {}: {error}", Path::new(&home).display()))?;
-        note(&Start { program: Some(text(kept.into())?), args, ..here()? })?;
+        let mut start = Start { program: Some(text(kept.clone().into())?), args, ..here()? };
+        let home = Path::new(&home);
+        cover::keep(&mut start, kept.parent().unwrap_or(home), home)
+            .map_err(|error| format!("cannot keep the coverage data of {program} in {}: {error}", home.display()))?;
+        note(&start)?;
         ring(Path::new(&notes)).map_err(|error| format!("cannot reach muster: {error}"))
     }))
 }
@@ -55,7 +59,7 @@ fn keep(program: &Path, home: &Path) -> io::Result<PathBuf> {
     Ok(kept)
 }
 
-fn second(from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn second(from: &Path, to: &Path) -> io::Result<()> {
     fs::hard_link(from, to).or_else(|_| fs::copy(from, to).map(drop))
 }
 

@@ -11,9 +11,10 @@ use std::thread;
 use muster_proto::Bytes;
 use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 
-use super::arguments::{Arguments, with_joined_values};
+use super::arguments::{Arguments, first_argument, with_joined_values};
 use super::build::{self};
 use super::capture::room;
+use super::cover::{self, CoverDir};
 use super::listing;
 use super::names;
 use super::profile::Profile;
@@ -27,9 +28,10 @@ use crate::programs::{Listing, Test, Whole, program_name, variable, whole_group}
 const WORK_VARIABLE: &str = "GOTMPDIR";
 /// Arguments of a program that muster replaces or removes.
 const REPLACED: [&str; 4] = ["run", "list", "coverprofile", "testlogfile"];
-/// Argument for Go's coverage directory, which no longer exists when the program runs. The program then creates one
-/// itself.
+/// Argument for Go's coverage directory, which no longer exists when the program runs. The runner makes another.
 const GONE: &str = "gocoverdir";
+/// File beside a program for its profile, if it runs where it is built.
+const OWN_PROFILE: &str = "coverage";
 /// Beginning of the names of directories in which Go builds.
 const BUILDS: &str = "/go-build";
 
@@ -79,6 +81,9 @@ pub fn collect(
         (built, taken.fold(rung, Result::and))
     });
     packages.add_unselected();
+    for line in packages.percentages.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        tell(line.as_bytes());
+    }
     let covered = packages.profile.as_ref().map_or(Ok(()), Profile::end);
     // Files that cannot be removed here are removed with the programs.
     let _ = std::fs::remove_dir_all(&work);
@@ -99,7 +104,9 @@ struct Packages<'a> {
     /// Programs that have tests. They are kept for their names, each of which must be unique.
     programs: Mutex<Vec<TestProgram>>,
     /// Packages with a `TestMain`, none of whose tests is selected.
-    unselected: Mutex<Vec<Whole>>,
+    unselected: Mutex<Vec<Listing>>,
+    /// Lines with the coverage of packages that have no task.
+    percentages: Mutex<Vec<String>>,
     /// True once any package has something to run.
     has_listed: AtomicBool,
     listed: &'a (dyn Fn(Listing) + Sync),
@@ -114,6 +121,7 @@ impl<'a> Packages<'a> {
             profile,
             programs: Mutex::default(),
             unselected: Mutex::default(),
+            percentages: Mutex::default(),
             has_listed: AtomicBool::new(false),
             listed,
         }
@@ -122,18 +130,60 @@ impl<'a> Packages<'a> {
     /// Lists the tests of a package, and reports them.
     fn add(&self, mut start: Start) -> io::Result<()> {
         start.args = with_joined_values(start.args);
-        let selection = Arguments { wrapper: self.wrapper().to_vec(), ..Arguments::of_program(&start.args) };
+        let covers = self.request.arguments.covers;
+        let selection = Arguments { wrapper: self.wrapper().to_vec(), covers, ..Arguments::of_program(&start.args) };
         start.args.retain(|word| !is_replaced(word));
         self.profile.as_ref().map_or(Ok(()), Profile::begin)?;
         if self.request.arguments.bench {
             // Benchmarks run after the tests, in their process.
             let name = names::of_package(Path::new(&start.cwd), &self.base);
-            let command = whole(self.wrapper(), &start, selection.run.as_deref());
-            (self.listed)(Listing { wholes: vec![Whole { name, command }], ..Listing::default() });
+            (self.listed)(self.as_whole(name, &start, selection.run.as_deref())?);
             return Ok(());
         }
-        let listed = listing::list(&start, &selection);
+        let mut listed = listing::list(&start, &selection);
+        if covers && listed.as_ref().is_ok_and(Vec::is_empty) && !listing::has_main(&start) {
+            listed = self.cover_without_tests(&start)?.map(|()| Vec::new());
+        }
         self.assemble(&start, selection.run.as_deref(), listed)
+    }
+
+    /// Runs a program that gets no task, because its statements still count. The inner error says why it failed.
+    fn cover_without_tests(&self, start: &Start) -> io::Result<Result<(), String>> {
+        let template = cover::dir_of(start).map(Path::new);
+        let dir = template.map(|template| CoverDir::create(self.request.dir, template)).transpose()?;
+        let mut start = start.clone();
+        // Of two values for a variable, the program gets the last.
+        start.env.extend(dir.as_ref().map(CoverDir::variable));
+        let own = Path::new(start.program.as_deref().unwrap_or_default()).with_file_name(OWN_PROFILE);
+        let profile = self.profile.as_ref().map(|_| format!("-test.coverprofile={}", own.display()));
+        let flags = [Some("-test.run=^$".to_owned()), dir.as_ref().map(CoverDir::flag), profile];
+        let printed = match listing::run(&start, self.wrapper(), &Vec::from_iter(flags.into_iter().flatten())) {
+            Ok(printed) => printed,
+            Err(why) => return Ok(Err(why)),
+        };
+        self.profile.iter().try_for_each(|all| cover::add_profile(&own, Path::new(all.path())))?;
+        let name = names::of_package(Path::new(&start.cwd), &self.base);
+        // With `-json`, readers count each line on standard error as an error.
+        let told = cover::told_in(&printed).filter(|_| !self.request.arguments.json);
+        let line = told.map(|told| format!("coverage: {told} · {name}\n"));
+        self.percentages.lock().unwrap_or_else(PoisonError::into_inner).extend(line);
+        Ok(Ok(()))
+    }
+
+    /// Returns a package as one task. Only a runner collects coverage, so the task is then a test without a name.
+    fn as_whole(&self, name: String, start: &Start, run: Option<&str>) -> io::Result<Listing> {
+        if !self.request.arguments.covers {
+            let command = whole(self.wrapper(), start, run);
+            return Ok(Listing { wholes: vec![Whole { name, command }], ..Listing::default() });
+        }
+        let mut program = self.program(&name, start, run, 1);
+        // The runner reads no results from the output, so only the user's `-v` counts.
+        let at = first_argument(&program.argv);
+        QUIET.clone_into(&mut program.argv[at]);
+        describe(self.request.dir, &program)?;
+        let group = if program.together { whole_group(&program.name) } else { 0 };
+        let tests = vec![Test { program: 0, name: String::new(), group }];
+        Ok(Listing { programs: vec![program], tests, ..Listing::default() })
     }
 
     fn assemble(&self, start: &Start, run: Option<&str>, listed: Result<Vec<String>, String>) -> io::Result<()> {
@@ -141,16 +191,15 @@ impl<'a> Packages<'a> {
         let mut listing = Listing::default();
         match listed {
             Err(why) => {
-                listing.notices.push(format!("{name} cannot list its tests ({why}): it runs as a whole"));
-                listing.wholes.push(Whole { name, command: whole(self.wrapper(), start, run) });
+                let notice = format!("{name} cannot list its tests ({why}): it runs as a whole");
+                listing = Listing { notices: vec![notice], ..self.as_whole(name, start, run)? };
             }
             Ok(tests) if tests.is_empty() && listing::has_main(start) => {
-                let whole = Whole { name, command: whole(self.wrapper(), start, run) };
+                listing = self.as_whole(name, start, run)?;
                 if !listing::has_no_tests(start) {
-                    self.unselected.lock().unwrap_or_else(PoisonError::into_inner).push(whole);
+                    self.unselected.lock().unwrap_or_else(PoisonError::into_inner).push(listing);
                     return Ok(());
                 }
-                listing.wholes.push(whole);
             }
             Ok(tests) if tests.is_empty() => return Ok(()),
             Ok(tests) => {
@@ -173,7 +222,7 @@ impl<'a> Packages<'a> {
     fn add_unselected(&self) {
         let wholes = std::mem::take(&mut *self.unselected.lock().unwrap_or_else(PoisonError::into_inner));
         for whole in wholes.into_iter().filter(|_| self.has_listed.load(Ordering::Relaxed)) {
-            (self.listed)(Listing { wholes: vec![whole], ..Listing::default() });
+            (self.listed)(whole);
         }
     }
 

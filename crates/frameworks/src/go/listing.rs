@@ -17,8 +17,10 @@ use crate::process;
 pub(super) fn list(start: &Start, arguments: &Arguments) -> Result<Vec<String>, String> {
     let (meant, skipped, wrapper) = (arguments.listed(), arguments.skipped(), &arguments.wrapper);
     match named(start, &meant, skipped.as_deref()) {
-        // Go starts such a program, too, and its `init` may fail.
-        Some(tests) if tests.is_empty() && !has_main(start) => return ask(start, wrapper, "^$").map(|_| tests),
+        // Go starts such a program, too, and its `init` may fail. With coverage, the caller starts it.
+        Some(tests) if tests.is_empty() && !has_main(start) && !arguments.covers => {
+            return ask(start, wrapper, "^$").map(|_| tests);
+        }
         Some(tests) => return Ok(tests),
         None => {}
     }
@@ -70,17 +72,23 @@ fn tests_of_main(text: &str) -> Option<Vec<String>> {
 }
 
 fn ask(start: &Start, wrapper: &[String], pattern: &str) -> Result<Vec<String>, String> {
+    let printed = run(start, wrapper, &[format!("-test.list={pattern}")])?;
+    Ok(tests_in(&String::from_utf8_lossy(&printed)))
+}
+
+/// Runs the program with more `flags`, and returns its standard output. Fails unless it exits with 0.
+pub(super) fn run(start: &Start, wrapper: &[String], flags: &[String]) -> Result<Vec<u8>, String> {
     let mut words = wrapper.iter().chain(&start.program);
     let mut command = Command::new(words.next().ok_or("it has no name")?);
     command.args(words);
-    // This flag comes first, because the program reads no flags after the first other argument.
-    command.arg(format!("-test.list={pattern}")).args(&start.args);
+    // These flags come first, because the program reads no flags after the first other argument.
+    command.args(flags).args(&start.args);
     command.current_dir(&start.cwd).env_clear().envs(start.env.iter().map(|(key, value)| (key, value)));
     let answer = process::ask(&mut command, LIST_ANSWER_MAX, LIST_BYTES_MAX).map_err(|error| error.to_string())?;
     if !answer.status.success() {
         return Err(answer.status.to_string());
     }
-    Ok(tests_in(&String::from_utf8_lossy(&answer.stdout)))
+    Ok(answer.stdout)
 }
 
 /// Reads one name per line. Benchmarks and other output of the program are ignored.

@@ -9,6 +9,7 @@ pub mod arguments;
 mod build;
 pub mod capture;
 pub mod collect;
+pub mod cover;
 pub mod detect;
 mod exec;
 pub mod link;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
+use muster_frameworks::go::cover;
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format, GoNote, GoWrites};
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
@@ -271,7 +272,7 @@ impl<'a> BatchProcess<'a> {
     }
 
     fn over(mut self, runner: &mut Runner, end: End) -> io::Result<()> {
-        let covered = self.add_coverage(runner);
+        let covered = coverage::add(runner, self.asked);
         if let Some((item, mut result)) = self.last.take() {
             if self.failed == 0 && end.code != Some(0) {
                 result = self.spoilt(&item, result, end);
@@ -319,16 +320,9 @@ impl<'a> BatchProcess<'a> {
         Ok(())
     }
 
-    /// Adds the coverage of this process to that of all processes.
-    fn add_coverage(&self, runner: &Runner) -> io::Result<()> {
-        let Some(all) = &self.asked.profile else { return Ok(()) };
-        let added = coverage::add(&coverage::own_in(&runner.dir, runner.id), all);
-        added.map_err(|error| io::Error::other(format!("cannot add coverage to {}: {error}", all.display())))
-    }
-
     /// Adds the coverage of all tests to the last result of a package.
     fn with_coverage(&self, mut result: TestResult) -> TestResult {
-        let told = coverage::told_in(&self.nobodys).filter(|_| !self.alone);
+        let told = cover::told_in(&self.nobodys).filter(|_| !self.alone);
         result.properties.extend(told.map(|told| (coverage::PROPERTY.to_owned(), told)));
         result
     }
@@ -457,11 +451,11 @@ fn safe(line: &str) -> String {
     muster_frameworks::printable(line.as_bytes())
 }
 
-fn how(end: End) -> String {
+pub(super) fn how(end: End) -> String {
     end.code.map_or_else(|| format!("signal {}", end.signal), |code| format!("exit code {code}"))
 }
 
-fn ended_with(result: TestResult, end: End) -> TestResult {
+pub(super) fn ended_with(result: TestResult, end: End) -> TestResult {
     TestResult { exit_code: end.code, signal: end.signal, core_dumped: end.core_dumped, ..result }
 }
 

@@ -14,6 +14,7 @@ mod subtest_logs;
 mod test;
 #[cfg(test)]
 mod tests;
+mod whole;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -37,13 +38,20 @@ const PROFILE: &str = "-test.coverprofile=";
 
 /// Executes tests of `program` and reports their results.
 pub(crate) fn execute(runner: &mut Runner, program: &Program, alone: bool, items: Vec<Item>) -> io::Result<()> {
-    let (asked, named) = (TestFlags::of(program), runner.by_name(items)?);
+    let (asked, mut named) = (TestFlags::of(program), runner.by_name(items)?);
+    let profile = asked.profile.as_ref().map(|_| coverage::own(runner));
+    // A test without a name stands for the whole package.
+    if let Some(item) = named.remove("") {
+        let mut program = told(program, &asked, profile.as_deref(), std::iter::once(""));
+        let _dir = coverage::give_dir(runner, &mut program)?;
+        whole::execute(runner, &program, &asked, &item)?;
+    }
     let mut tests: BTreeMap<String, Test> =
         named.into_iter().map(|(name, item)| (name, Test::new(item, alone || asked.verbose))).collect();
     while !tests.is_empty() {
         let rest = split_off_later(&mut tests, program, alone, GO_NAMES_BYTES_MAX);
-        let profile = asked.profile.as_ref().map(|_| coverage::own_in(&runner.dir, runner.id));
-        let program = told(program, &asked, profile.as_deref(), tests.keys().map(String::as_str));
+        let mut program = told(program, &asked, profile.as_deref(), tests.keys().map(String::as_str));
+        let _dir = coverage::give_dir(runner, &mut program)?;
         BatchProcess::new(&program, &asked, alone, &mut tests).run(runner)?;
         tests.extend(rest);
     }

@@ -1,5 +1,6 @@
 //! Support for Go: the directory for the test programs while they are needed, and the thread that follows Go.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
 use std::io;
@@ -11,7 +12,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use muster_frameworks::described;
 use muster_frameworks::go::arguments::{Arguments, is_fail_fast};
-use muster_frameworks::go::{GoError, Request, Stop, collect, detect, settings};
+use muster_frameworks::go::{GoError, Request, Stop, collect, cover, detect, settings};
 use muster_frameworks::programs::{Tasks, limit_groups};
 use muster_proto::v1::{RunnerSpec, TestProgram};
 use muster_report::plural::counted;
@@ -104,6 +105,19 @@ pub(super) fn is_verbose(words: &[OsString]) -> bool {
     Arguments::read(words).is_ok_and(|arguments| (arguments.verbose || arguments.bench) && !arguments.json)
 }
 
+/// Returns the files that workers need to measure the coverage of these programs.
+///
+/// # Errors
+/// When the files cannot be listed.
+pub(super) fn cover_files(programs: &[TestProgram]) -> Result<Vec<PathBuf>, Failure> {
+    let variables = programs.iter().flat_map(|program| &program.env).filter(|variable| variable.key == cover::VARIABLE);
+    let templates: BTreeSet<&str> = variables.map(|variable| variable.value.as_str()).collect();
+    let files = |template: &str| {
+        cover::files_of(Path::new(template)).map_err(|error| failed(&format!("cannot read {template}: {error}")))
+    };
+    Ok(templates.into_iter().map(files).collect::<Result<Vec<_>, _>>()?.concat())
+}
+
 /// Returns the path at which a runner finds the descriptions of its programs.
 fn place_of(spec: &RunnerSpec) -> Option<PathBuf> {
     let program = spec.programs.iter().find(|program| program.dialect == described::DIALECT)?;
@@ -167,6 +181,10 @@ impl Go {
             let made = tasks.lock().unwrap_or_else(PoisonError::into_inner).of(&listing);
             match made {
                 Ok(mut made) => {
+                    for task in &mut made {
+                        // The test that stands for a whole package has no name.
+                        task.name.truncate(task.name.trim_end().len());
+                    }
                     self.at_once.iter().for_each(|count| limit_groups(&mut made, *count));
                     tests.fetch_add(made.len(), Ordering::Relaxed);
                     packages.fetch_add(1, Ordering::Relaxed);

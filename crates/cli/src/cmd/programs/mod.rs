@@ -223,6 +223,7 @@ async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Invocation) -> Re
         let built = all.iter().flat_map(|program| &program.argv).map(PathBuf::from);
         let wholes = commands().flat_map(|whole| &whole.argv).map(|word| OsStr::from_bytes(word).into());
         selected.built.extend(built.chain(wholes).filter(|path| path.starts_with(dir)));
+        selected.needed.extend(go::cover_files(&all)?);
         runner.programs.extend(all.into_iter().map(|program| TestProgram { alone, together, ..program }));
     }
     Ok(selected)

@@ -12,6 +12,8 @@ use crate::report::{attempt, sanitise};
 /// Returns the `testcase`. `output` is the complete output of the last unsuccessful attempt, if it was fetched.
 pub(super) fn test_case(row: &TaskRow, item: &str, output: Option<&[u8]>) -> TestCase {
     let (program, name) = programs::of_item(item);
+    // A whole package of Go has no test name.
+    let name = if name.is_empty() { program } else { name };
     let last = row.attempts.last().and_then(|attempt| attempt.report.as_ref());
     let mut test = TestCase::new(sanitise::line(name), status(row));
     test.classname = Some(sanitise::line(program).into());
