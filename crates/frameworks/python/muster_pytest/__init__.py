@@ -45,6 +45,7 @@ run: tests may have changed either.
     guards.py       ... code that refuses or counts workers
     gathering.py    ... hooks that gather something for the end
     unaware.py      ... and installed plugins that do
+    verdicts.py     ... hooks that may fail the run by what they find in their process
     records.py      ... fixtures that write something down at the end
     loops.py        ... or a loop over the tests that is not pytest's
 

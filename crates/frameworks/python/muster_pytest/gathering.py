@@ -115,6 +115,12 @@ def read_in(code: CodeType) -> set[str]:
     return used.union(*inner, set(names_in(code)) - {step.argval for step in steps if step.opname == "STORE_ATTR"})
 
 
+def reads_tests(code: CodeType) -> bool:
+    """Whether code has `session.items`. Most other uses of that word are of dicts."""
+    values = [step.argval for step in dis.get_instructions(code) if type(step.argval) is str]
+    return ("session", "items") in zip(values, values[1:])
+
+
 def changed_in(code: CodeType) -> Iterator[str]:
     """Names that code gives a value, or whose contents it may change."""
     steps = dis.get_instructions(code)
@@ -186,7 +192,9 @@ class Functions:
             for name in sorted(mentioned):
                 if name.startswith(tuple(given)):
                     return f"item.{name}"
-        return ""
+        # The fixture `record_property` fills them without a hook.
+        ends = (self.functions[function] for function in self.reached(ENDS))
+        return "item.user_properties" if "user_properties" in mentioned and any(map(reads_tests, ends)) else ""
 
     def value(self, name: str, session: pytest.Session) -> object:
         """What a name stands for, here or as an attribute of what hooks are given."""
@@ -198,6 +206,8 @@ class Functions:
         for owner in (self.plugin, session.config, session):
             if not isinstance(owner, ModuleType) and name in getattr(owner, "__dict__", {}) and not of_pytest(owner, name):
                 return vars(owner)[name]
+        if name in vars(pytest) and name not in pytest.__all__:
+            return vars(pytest)[name]
         return None if isinstance(self.plugin, ModuleType) else vars(type(self.plugin)).get(name)
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 from typing import TYPE_CHECKING
 
 from muster_pytest import options
@@ -25,6 +26,8 @@ NEGATIONS = frozenset(("no", "disable", "skip"))
 OFF = frozenset(("", "0", "false", "no", "off"))
 # What inline-snapshot does beside reporting.
 INLINE_CHANGES = ("create", "fix", "trim", "update", "review")
+# Where its newer and older versions keep their flags.
+INLINE_STATE = ("inline_snapshot._core._global_state", "inline_snapshot._global_state")
 
 
 def asked_by(config: pytest.Config) -> str:
@@ -33,11 +36,22 @@ def asked_by(config: pytest.Config) -> str:
     inline = str(getattr(option, "inline_snapshot", None) or "")
     if any(change in inline for change in INLINE_CHANGES):
         return f"--inline-snapshot={inline}"
+    if flag := inline_default():
+        return f"the default flag {flag} of inline-snapshot"
     if getattr(option, "insta", None) not in (None, "auto", "update-none"):
         return f"--insta {option.insta}"
     names = [options.name_of(config, dest) for dest in switches(config)]
     names += [name for name, value in os.environ.items() if value.lower() not in OFF and is_variable(name)]
     return next(iter(names), "")
+
+
+def inline_default() -> str:
+    """The plugin also takes its flags from a variable or from `pyproject.toml`."""
+    for module in filter(None, map(sys.modules.get, INLINE_STATE)):
+        state = getattr(module, "state", object)()
+        if getattr(state, "active", False):
+            return next((change for change in INLINE_CHANGES if change in getattr(state, "flags", ())), "")
+    return ""
 
 
 def switches(config: pytest.Config) -> list[str]:

@@ -27,6 +27,7 @@ from muster_pytest import (
     stores,
     tracers,
     unaware,
+    verdicts,
 )
 
 if TYPE_CHECKING:
@@ -81,7 +82,7 @@ def reason(session: pytest.Session, wants_workers: bool = False) -> str:
 def of_gathering(session: pytest.Session, wants_workers: bool) -> str:
     found = gathering.reason(session) or tracers.reason(session.config)
     if not wants_workers:
-        return found or records.reason(session.items)
+        return found or verdicts.reason(session) or records.reason(session.items)
     muster = session.config.pluginmanager.get_plugin("muster")
     if found and muster:
         # Each worker of pytest-xdist runs those hooks on its part, but a forked runner would not.

@@ -218,6 +218,15 @@ def test_a_variable_that_writes_expected_results(reason, monkeypatch, name, valu
         def pytest_unconfigure(config): print(config.notes)
         """,
         "class Notes:\n    rows = []\ndef pytest_unconfigure(): print(Notes.rows)\n",
+        "import pytest\ndef pytest_configure(): pytest.notes = []\ndef pytest_unconfigure(): print(pytest.notes)\n",
+        # It leaves the decision to the controller, but sends it nothing.
+        """
+        SKIPPED = []
+        def pytest_runtest_makereport(item): SKIPPED.append(item)
+        def pytest_sessionfinish(session):
+            if not hasattr(session.config, "workerinput") and SKIPPED: session.exitstatus = 1
+        """,
+        "def pytest_sessionfinish(session): print([item.user_properties for item in session.items])\n",
         "import atexit\nSEEN = []\natexit.register(lambda: print(SEEN))\n",
     ],
 )
@@ -265,6 +274,17 @@ def test_what_hooks_gather_and_use_at_the_end(reason, text):
         """,
         # Settings are not filled by tests.
         "import routes\nPATHS = ['a']\ndef pytest_unconfigure(): print(PATHS, routes.BASE)\n",
+        # Each worker cleans up its own.
+        """
+        STARTED = []
+        def pytest_runtest_setup(item): STARTED.append(item)
+        def pytest_sessionfinish(session): hasattr(session.config, "workerinput") and STARTED.clear()
+        """,
+        # Decides by reports, or only looks.
+        "def pytest_terminal_summary(terminalreporter): [v[0].user_properties for _, v in terminalreporter.stats.items()]\n",
+        "def pytest_sessionfinish(session, exitstatus): session.exitstatus = exitstatus % 5\n",
+        "import threading\ndef pytest_sessionfinish(): print(threading.active_count())\n",
+        "import sys\ndef pytest_sessionfinish(session): session.exitstatus = sum(n for n, _ in enumerate(sys.argv))\n",
         # Knows of workers.
         """
         RESULTS = []
@@ -277,6 +297,29 @@ def test_what_hooks_gather_and_use_at_the_end(reason, text):
 )
 def test_what_works_in_several_processes_is_not_named(reason, text):
     assert reason(conftest=text, test_a=TEST, routes="BASE = '/'\nVISITED = set()\n") == ""
+
+
+@pytest.mark.parametrize(
+    "found",
+    [
+        "threading.enumerate()[1:]",
+        "multiprocessing.active_children()",
+        "'wave' in sys.modules",
+    ],
+)
+def test_an_end_that_judges_its_process(reason, found):
+    conftest = f"import multiprocessing, sys, threading\ndef pytest_sessionfinish(session):\n    if {found}: session.exitstatus = 1\n"
+    assert "may fail the run" in reason(conftest=conftest, test_a=TEST)
+
+
+@pytest.mark.parametrize(("flags", "rewrites"), [({"create", "report"}, True), ({"report"}, False)])
+def test_default_flags_of_inline_snapshot(reason, flags, rewrites):
+    conftest = f"""
+    import sys
+    from types import SimpleNamespace as Space
+    sys.modules["inline_snapshot._core._global_state"] = Space(state=lambda: Space(active=True, flags={flags}))
+    """
+    assert ("inline-snapshot" in reason(conftest=conftest, test_a=TEST)) == rewrites
 
 
 def test_a_test_that_is_marked_to_run_after_all_others(reason):
