@@ -8,6 +8,7 @@ use bytes::Bytes;
 use muster_frameworks::cargo::doc_examples::without_slot_mark;
 use muster_frameworks::cargo::rustup::restore_proxy;
 use muster_frameworks::config::causes;
+use muster_frameworks::go::capture::forget_place;
 use muster_frameworks::{Framework, ListError, command};
 use muster_proto::v1::{ConfirmFailures, RetryElsewhere, RunOptions, RunnerSpec, TaskSpec};
 
@@ -215,6 +216,7 @@ fn is_same(a: &TaskSpec, b: &TaskSpec) -> bool {
     let command = |spec: &TaskSpec| {
         let mut command = spec.command.as_ref().map(without_slot_mark);
         command.iter_mut().for_each(restore_proxy);
+        command.iter_mut().for_each(forget_place);
         command
     };
     (&a.item, a.group) == (&b.item, b.group) && (a.command == b.command || command(a) == command(b))

@@ -106,6 +106,23 @@ fn packages_without_selected_tests_are_covered() {
 }
 
 #[test]
+fn ended_run_keeps_its_profile() {
+    let Some(module) = module() else { return };
+    for _ in 0..2 {
+        muster(&module, "run --run-id same -- -coverprofile=muster.out ./first").exits(0);
+        assert_eq!(Vec::from_iter(counts(&module, "muster.out").into_values()), [1]);
+    }
+}
+
+#[test]
+fn ended_run_with_a_whole_package_is_shown() {
+    let Some(module) = module() else { return };
+    for _ in 0..2 {
+        muster(&module, "run --run-id same -- ./first ./only").exits(0).says("2 selected = 2 passed");
+    }
+}
+
+#[test]
 fn covered_test_main_can_fail() {
     let Some(module) = module() else { return };
     let main = "package p\nimport \"testing\"\nfunc TestMain(m *testing.M) { panic(\"the reason\") }\n";

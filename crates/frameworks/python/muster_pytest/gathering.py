@@ -118,7 +118,7 @@ def read_in(code: CodeType) -> set[str]:
 def reads_tests(code: CodeType) -> bool:
     """Whether code has `session.items`. Most other uses of that word are of dicts."""
     values = [step.argval for step in dis.get_instructions(code) if type(step.argval) is str]
-    return ("session", "items") in zip(values, values[1:])
+    return any(values[at : at + 2] == ["session", "items"] for at in range(len(values)))
 
 
 def changed_in(code: CodeType) -> Iterator[str]:

@@ -8,6 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use muster_proto::v1::CommandSpec;
+
 use super::request::KEEP_VARIABLE;
 use super::starts::ring;
 use super::{cover, link};
@@ -15,6 +17,20 @@ use crate::capture::{FILE_VARIABLE, Start, finish, here, note, program, text};
 
 /// File that Go puts beside each program: the source of its `main`, which names all tests.
 pub(super) const MAIN: &str = "_testmain.go";
+
+/// Name of the directories of kept programs. They look for this word in their path to find out whether they run as a test.
+const KEPT: &str = "go-build";
+
+/// Removes the directory of a kept program, which is new in each build, so that the commands of two runs can be compared.
+pub fn forget_place(command: &mut CommandSpec) {
+    for word in &mut command.argv {
+        let mut parts = word.rsplit(|byte| *byte == b'/');
+        let (name, dir) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+        if dir.strip_prefix(KEPT.as_bytes()).is_some_and(|rest| rest.starts_with(b".")) {
+            *word = word.slice_ref(name);
+        }
+    }
+}
 
 /// Runs in place of a test program. `words` are the path and the arguments of that program.
 pub fn program_main(words: impl Iterator<Item = OsString>) -> ExitCode {
@@ -47,8 +63,7 @@ pub(super) fn room(home: &Path, name: &str) -> io::Result<PathBuf> {
 /// Creates a hard link to the program, or a copy, in a directory of its own. Packages can have the same name.
 fn keep(program: &Path, home: &Path) -> io::Result<PathBuf> {
     let name = program.file_name().ok_or_else(|| io::Error::other("it has no name"))?;
-    // Programs look for this word in their path to find out whether they run as a test.
-    let kept = room(home, "go-build")?.join(name);
+    let kept = room(home, KEPT)?.join(name);
     second(program, &kept)?;
     match second(&program.with_file_name(MAIN), &kept.with_file_name(MAIN)) {
         // Without the source, muster asks the program itself for its tests.

@@ -14,7 +14,7 @@ use muster_frameworks::described;
 use muster_frameworks::go::arguments::{Arguments, is_fail_fast};
 use muster_frameworks::go::{GoError, Request, Stop, collect, cover, detect, settings};
 use muster_frameworks::programs::{Tasks, limit_groups};
-use muster_proto::v1::{RunnerSpec, TestProgram};
+use muster_proto::v1::{RunSummary, RunnerSpec, TestProgram, Verdict};
 use muster_report::plural::counted;
 use tokio::sync::mpsc;
 
@@ -28,7 +28,7 @@ use crate::limits::{GO_COLLECTIONS_KEPT_MAX, GROWING_NEWS_MAX};
 /// Directory for test programs inside the data directory, because a run that outlives this process still needs them.
 const HOME: &str = "go";
 
-/// Starts Go. `held` is the runner of a live run, which looks for programs in the same place as before.
+/// Starts Go. `held` is the run with this id. It keeps its coverage, and a live one keeps the place of its programs.
 ///
 /// # Errors
 /// When Go cannot be started.
@@ -36,7 +36,7 @@ pub(super) fn begin(
     place: &ProjectDir,
     cwd: &Path,
     asked: &Invocation,
-    held: Option<&RunnerSpec>,
+    held: Option<&RunSummary>,
 ) -> Result<(Growing, TestProgram), Failure> {
     let arguments = Arguments::read(&asked.words).map_err(Failure::usage)?;
     if place.cluster.is_some() {
@@ -47,7 +47,8 @@ pub(super) fn begin(
         return Err(Failure::usage(format!("-C: {} is not a directory", works_in.display())));
     }
     place.create()?;
-    let dir = match held.and_then(place_of) {
+    let live = held.filter(|run| run.verdict() == Verdict::Unspecified);
+    let dir = match live.and_then(|run| place_of(run.options.as_ref()?.runner.as_ref()?)) {
         Some(dir) => fs::create_dir_all(&dir).map(|()| dir),
         None => room(&place.data.root().join(HOME)),
     };

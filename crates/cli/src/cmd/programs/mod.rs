@@ -18,7 +18,7 @@ use muster_frameworks::go::arguments::Arguments;
 use muster_frameworks::programs::{self, Listing};
 use muster_frameworks::{BATCH_PLUGIN, Framework, described};
 use muster_proto::Bytes;
-use muster_proto::v1::{RunnerSpec, TaskSpec, TestProgram, Verdict};
+use muster_proto::v1::{RunSummary, RunnerSpec, TaskSpec, TestProgram};
 use muster_report::plural::counted;
 
 use super::draft::{Draft, Goal};
@@ -149,7 +149,7 @@ impl Invocation {
 }
 
 /// Builds and lists the tests in `cwd`. The output of the framework goes to standard error immediately. For Go this
-/// returns after the first tests; the other tests follow while these run. `held` is the runner of a live run.
+/// returns after the first tests; the other tests follow while these run. `held` is the run with this id, if it exists.
 ///
 /// # Errors
 /// Exit code 5 if no test can be run, 4 if there are no tests, 2 for arguments that muster cannot pass on.
@@ -157,7 +157,7 @@ async fn select(
     place: &ProjectDir,
     cwd: &Path,
     asked: Invocation,
-    held: Option<&RunnerSpec>,
+    held: Option<&RunSummary>,
 ) -> Result<Selected, Failure> {
     let began = Instant::now();
     if asked.framework == Framework::Go.name() {
@@ -190,7 +190,7 @@ async fn select_all(
     place: &ProjectDir,
     cwd: &Path,
     asked: Invocation,
-    held: Option<&RunnerSpec>,
+    held: Option<&RunSummary>,
 ) -> Result<Selected, Failure> {
     let (began, framework) = (Instant::now(), asked.framework.clone());
     let mut selected = select(place, cwd, asked, held).await?;
@@ -313,10 +313,7 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
     }
     let mut selected = match &draft.goal {
         // The comparison with the existing run needs the complete list.
-        Goal::Run { existing: Some(run), .. } => {
-            let live = run.options.as_ref().filter(|_| run.verdict() == Verdict::Unspecified);
-            select_all(place, &cwd, asked, live.and_then(|options| options.runner.as_ref())).await?
-        }
+        Goal::Run { existing: Some(run), .. } => select_all(place, &cwd, asked, Some(run)).await?,
         _ if draft.sends_files() => select_to_send(place, &cwd, asked).await?,
         Goal::Run { .. } => select(place, &cwd, asked, None).await?,
         Goal::Rerun { .. } => select_all(place, &cwd, asked, None).await?,
