@@ -3,13 +3,13 @@
 
 use std::env;
 use std::ffi::OsString;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use muster_proto::v1::CommandSpec;
 
+use super::files::{room, second};
 use super::request::KEEP_VARIABLE;
 use super::starts::ring;
 use super::{cover, link};
@@ -48,18 +48,6 @@ pub fn program_main(words: impl Iterator<Item = OsString>) -> ExitCode {
     }))
 }
 
-/// Creates a directory in `home` that only this process uses.
-pub(super) fn room(home: &Path, name: &str) -> io::Result<PathBuf> {
-    fs::create_dir_all(home)?;
-    // Process ids are reused, so the directory may already exist.
-    let mut dirs = (0..).map(|number: u32| home.join(format!("{name}.{}.{number}", std::process::id())));
-    let made = dirs.find_map(|dir| match fs::create_dir(&dir) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => None,
-        made => Some(made.map(|()| dir)),
-    });
-    made.ok_or_else(|| io::Error::other("no unused directory name is left"))?
-}
-
 /// Creates a hard link to the program, or a copy, in a directory of its own. Packages can have the same name.
 fn keep(program: &Path, home: &Path) -> io::Result<PathBuf> {
     let name = program.file_name().ok_or_else(|| io::Error::other("it has no name"))?;
@@ -74,12 +62,10 @@ fn keep(program: &Path, home: &Path) -> io::Result<PathBuf> {
     Ok(kept)
 }
 
-pub(super) fn second(from: &Path, to: &Path) -> io::Result<()> {
-    fs::hard_link(from, to).or_else(|_| fs::copy(from, to).map(drop))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -13,8 +13,8 @@ use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 
 use super::arguments::{Arguments, first_argument, with_joined_values};
 use super::build::{self};
-use super::capture::room;
 use super::cover::{self, CoverDir};
+use super::files::room;
 use super::listing;
 use super::names;
 use super::profile::Profile;

@@ -11,7 +11,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::capture::{room, second};
+use super::files::{room, second};
 use crate::capture::Start;
 
 /// Variable that names the directory. In the description of a program, it names the template.

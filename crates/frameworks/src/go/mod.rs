@@ -12,6 +12,7 @@ pub mod collect;
 pub mod cover;
 pub mod detect;
 mod exec;
+mod files;
 pub mod link;
 mod listing;
 mod names;
