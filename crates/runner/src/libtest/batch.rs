@@ -330,7 +330,8 @@ impl<'a> BatchProcess<'a> {
             let all = [&failed[..], &passed].concat();
             return sections::split_uncaptured(runner.printed.part(from, until)?, &all).map(|()| failed.len());
         }
-        let wanted = Wanted { failed: &failed, passed: &passed, in_turn: !self.flight.is_parallel() };
+        let silent = sections::silent(runner.printed.part(from, until)?, &failed)?;
+        let wanted = Wanted { failed: &failed, silent: &silent, passed: &passed, in_turn: !self.flight.is_parallel() };
         let found = sections::split(runner.printed.part(from, until)?, wanted)?;
         if let Some(last) = ended.iter().rfind(|ended| !ended.failed).filter(|_| !wanted.in_turn) {
             add_all_past_capture(&last.item, runner.printed.part(from, until)?)?;

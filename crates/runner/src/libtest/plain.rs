@@ -83,7 +83,9 @@ pub(super) fn execute(
     let output_of = |name: &String| waiting.get_key_value(name).map(|(name, item)| (&**name, Path::new(&item.output)));
     let failed: Vec<(&str, &Path)> = summary.failed.iter().filter_map(output_of).collect();
     let is_spoilt = failed.is_empty() && end.code != Some(0);
-    sections::split(runner.printed.part(from, until)?, Wanted { failed: &failed, passed: &[], in_turn: false })?;
+    let silent = sections::silent(runner.printed.part(from, until)?, &failed)?;
+    let wanted = Wanted { failed: &failed, silent: &silent, passed: &[], in_turn: false };
+    sections::split(runner.printed.part(from, until)?, wanted)?;
     let failed: BTreeSet<String> = summary.failed.into_iter().collect();
     while let Some((name, item)) = waiting.pop_first() {
         let of = |outcome| TestResult { token: item.token, outcome, ..TestResult::default() };

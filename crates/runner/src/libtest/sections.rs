@@ -36,21 +36,47 @@ enum Part<'a> {
 pub(super) struct Wanted<'a> {
     /// Failed tests, in the order in which they failed.
     pub(super) failed: &'a [(&'a str, &'a Path)],
+    /// Those of them that have no section; see [`silent`].
+    pub(super) silent: &'a BTreeSet<&'a str>,
     /// Passed tests, if the harness was asked to show their output.
     pub(super) passed: &'a [(&'a str, &'a Path)],
     /// True if the tests ran one after another. Then output that bypassed the capture follows the test's name.
     pub(super) in_turn: bool,
 }
 
+/// Returns the failed tests that the harness lists at its end, but gives no section. They have printed nothing, like one
+/// that returns `ExitCode::FAILURE`.
+pub(super) fn silent<'a>(from: impl Read, failed: &[(&'a str, &Path)]) -> io::Result<BTreeSet<&'a str>> {
+    let mut from = BufReader::with_capacity(READ_BYTES, from);
+    let mut lacking: BTreeSet<&str> = failed.iter().map(|(name, _)| *name).collect();
+    let (mut listed, mut is_list, mut line) = (BTreeSet::new(), false, Vec::new());
+    while !lacking.is_empty() {
+        line.clear();
+        read_line(&mut from, &mut line)?;
+        if line.is_empty() {
+            break;
+        }
+        let text = line.strip_suffix(b"\n").unwrap_or(&line);
+        if let Some(name) = header(text) {
+            lacking.remove(name);
+        }
+        let name = text.strip_prefix(b"    ").filter(|_| is_list);
+        is_list = name.is_some() || text == FAILURES;
+        listed.extend(name.and_then(|name| lacking.get(str::from_utf8(name).ok()?)).copied());
+    }
+    Ok(&listed & &lacking)
+}
+
 /// Copies the output of each wanted test to its file. `from` is everything that the process printed. Returns the number
-/// of failed tests that have their own section. If the process died early, some sections are missing.
+/// of failed tests, from the first one on, whose output is complete. If the process died early, sections are missing.
 pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
-    let Wanted { failed, passed, in_turn } = wanted;
+    let Wanted { failed, silent, passed, in_turn } = wanted;
     let mut from = BufReader::with_capacity(READ_BYTES, from);
     let mut outputs = Outputs { paths: failed.iter().chain(passed).copied().collect(), open: None };
     let passed: BTreeSet<&str> = passed.iter().map(|(name, _)| *name).collect();
     let (mut part, mut found, mut line) = (Part::Nobody, 0, Vec::new());
     loop {
+        found += failed[found..].iter().take_while(|(name, _)| silent.contains(name)).count();
         line.clear();
         let whole = read_line(&mut from, &mut line)?;
         if line.is_empty() {
@@ -222,7 +248,8 @@ test result: FAILED. 2 passed; 2 failed;
         let dir = tempfile::tempdir().expect("a temporary directory");
         let paths: Vec<_> = names.iter().map(|name| (*name, dir.path().join(name))).collect();
         let failed: Vec<_> = paths.iter().map(|(name, path)| (*name, path.as_path())).collect();
-        let wanted = Wanted { failed: &failed, passed: &[], in_turn: true };
+        let silent = silent(printed.as_bytes(), &failed).expect("readable");
+        let wanted = Wanted { failed: &failed, silent: &silent, passed: &[], in_turn: true };
         let found = split(printed.as_bytes(), wanted).expect("readable and writable");
         (found, paths.iter().map(|(_, path)| std::fs::read_to_string(path).unwrap_or_default()).collect())
     }
@@ -236,6 +263,14 @@ test result: FAILED. 2 passed; 2 failed;
             "child says\nmore of the child\n\nthread 'b' (12) panicked at src/lib.rs:3:5:\nfailures:\n---- d stdout ----\n"
         );
         assert_eq!(outputs[1], "note: test did not panic as expected\n\n");
+    }
+
+    #[test]
+    fn silent_failures_hide_no_later_section() {
+        let printed = PRINTED.replace("    b\n    c\n", "    a\n    b\n    c\n    e\n");
+        let (found, all) = outputs(&printed, &["a", "b", "c", "e"]);
+        assert_eq!((found, all[0].as_str(), all[3].as_str()), (4, "", ""));
+        assert_eq!(all[1..3], outputs(PRINTED, &["b", "c"]).1);
     }
 
     #[test]
@@ -261,7 +296,7 @@ test result: FAILED. 2 passed; 2 failed;
         let path = |name: &str| dir.path().join(name);
         let (a, b, c) = (path("a"), path("b"), path("c"));
         let (failed, passed) = ([("b", b.as_path()), ("c", c.as_path())], [("a", a.as_path())]);
-        let wanted = Wanted { failed: &failed, passed: &passed, in_turn: false };
+        let wanted = Wanted { failed: &failed, silent: &BTreeSet::new(), passed: &passed, in_turn: false };
         assert_eq!(split(printed.as_bytes(), wanted).expect("readable"), 2);
         assert_eq!(std::fs::read_to_string(a).expect("shown").trim_end(), "hello\nfailures:");
         let failure = std::fs::read_to_string(b).expect("it failed");

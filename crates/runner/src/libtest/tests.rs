@@ -40,6 +40,14 @@ fn log_decides_sections_give_output() {
 }
 
 #[test]
+fn failure_without_output_runs_once() {
+    let script = "[ -n \"$log\" ] || exit 9; entry failed a; entry failed b
+        printf '\\nfailures:\\n\\n---- b stdout ----\\nError: 1\\n\\nfailures:\\n    a\\n    b\\n\\ntest result: FAILED.\\n'; exit 101";
+    let told = told_of(script, &["a", "b"]);
+    assert_eq!(told.said[4..], ["result 1 failed failed", "result 2 failed Error: 1"]);
+}
+
+#[test]
 fn failure_of_a_child_is_not_that_of_its_test() {
     let told = told_of("entry failed a; entry ok a; entry ok b; echo 'test result: ok. 2 passed'; echo", &["a", "b"]);
     assert_eq!(told.said[3..], ["result 1 passed", "result 2 passed"]);
