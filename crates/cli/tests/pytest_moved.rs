@@ -7,6 +7,10 @@ use crate::support::{Done, Sandbox};
 
 /// Runs `src/app`, which is installed in editable mode, on one worker.
 fn run(test: &str, options: &str) -> Option<Done> {
+    run_with(test, options, &[])
+}
+
+fn run_with(test: &str, options: &str, files: &[(&str, &str)]) -> Option<Done> {
     let python = crate::support::python::python()?;
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
@@ -15,6 +19,9 @@ fn run(test: &str, options: &str) -> Option<Done> {
     sandbox.write("project/src/app/__init__.py", "PRICE = 1\n");
     sandbox.write("project/src/app/test_a.py", test);
     sandbox.write("project/tests/test_a.py", test);
+    for (name, text) in files {
+        sandbox.write(&format!("project/{name}"), text);
+    }
     let install = "\
 import pathlib, pytest, sys, venv
 venv.create(sys.argv[1], symlinks=True)
@@ -41,8 +48,21 @@ fn editable_install_is_imported_from_the_copy() {
     for options in ["tests -- --cov=src/app --cov-fail-under=10", "-- --pyargs app", "--collect worker -- --pyargs app"]
     {
         let Some(done) = run(IMPORTS_THE_COPY, options) else { return };
-        done.says("1 selected = 1 passed").exits(0);
+        done.says("1 selected = 1 passed").exits(0).does_not_say(IMPORTED_ORIGINAL);
     }
+}
+
+const IMPORTED_ORIGINAL: &str = "a worker imported your project itself, because its copy lacks src/app/de.mo.";
+
+#[test]
+fn file_that_keeps_the_original_in_use_is_named() {
+    let files = [(".gitignore", "*.mo\n"), ("src/app/de.mo", "")];
+    for options in ["tests", "tests -- --cov=src/app", "tests -- --stepwise"] {
+        let Some(done) = run_with("def test_a(): import app\n", options, &files) else { return };
+        done.exits(0).says(IMPORTED_ORIGINAL);
+    }
+    let Some(done) = run_with("def test_a(): pass\n", "tests", &files) else { return };
+    done.exits(0).does_not_say(IMPORTED_ORIGINAL);
 }
 
 #[test]

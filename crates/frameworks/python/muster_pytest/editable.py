@@ -8,11 +8,15 @@ from __future__ import annotations
 import glob
 import os
 import sys
+from types import ModuleType
 from typing import TYPE_CHECKING
 
+from muster_pytest.outcome import first_line
 from muster_pytest.twins import MODULES, SITES
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from muster_pytest.moved import Move
 
 # Names of caches, and of what compilers, editors and runs leave behind.
@@ -38,19 +42,23 @@ def place(move: Move, path: str, is_package: bool) -> str:
     if not copy or not SITES.isdisjoint(copy.removeprefix(move.copy).split(os.sep)):
         return path
     if os.path.isdir(path):
-        return copy if os.path.isdir(copy) and not lacks_files(path, copy, is_package) else path
+        if not os.path.isdir(copy):
+            return path
+        if lacking := lacking_file(path, copy, is_package):
+            move.lacking[path] = os.path.relpath(lacking, move.copy)
+        return path if lacking else copy
     # A finder names a single module without its ending.
     return copy if os.path.isfile(copy) or os.path.isfile(f"{copy}.py") else path
 
 
-def lacks_files(original: str, copy: str, is_package: bool) -> bool:
-    """In a package, data counts too. Outside of one, only what Python can import does."""
+def lacking_file(original: str, copy: str, is_package: bool) -> str:
+    """Empty if the copy lacks none. In a package, data counts too. Outside of one, only what Python can import does."""
     try:
         with os.scandir(original) as found:
             entries = [entry for entry in found if not entry.name.startswith(".") and not entry.name.endswith(UNUSED)]
     except (FileNotFoundError, PermissionError):
         # Tests could not read anything there either.
-        return False
+        return ""
     is_package = is_package or any(entry.name == "__init__.py" for entry in entries)
     # Below a directory such as `build` or `node_modules`, the search would be long and find only other copies.
     goes_deeper = is_package or os.path.isdir(copy)
@@ -61,12 +69,30 @@ def lacks_files(original: str, copy: str, is_package: bool) -> bool:
         elif entry.name.endswith(".egg-info"):
             lacks = not os.path.isdir(own) and has_egg_links()
         else:
-            lacks = goes_deeper and (is_package or entry.name.isidentifier()) and lacks_files(entry.path, own, is_package)
+            own = lacking_file(entry.path, own, is_package) if goes_deeper and (is_package or entry.name.isidentifier()) else ""
+            lacks = bool(own)
         if lacks:
-            return True
-    return False
+            return own
+    return ""
 
 
 def has_egg_links() -> bool:
     """After `setup.py develop`, the only metadata of a package is in the project."""
     return any(glob.glob(os.path.join(glob.escape(entry), "*.egg-link")) for entry in sys.path if isinstance(entry, str))
+
+
+def causes_of_original(move: Move) -> list[str]:
+    """The files for lack of which this process has imported the original project."""
+    if not move.lacking:
+        return []
+    files = [vars(module).get("__file__") for module in list(sys.modules.values()) if type(module) is ModuleType]
+    own = [file for file in files if isinstance(file, str) and SITES.isdisjoint(file.split(os.sep))]
+    return [name for path, name in move.lacking.items() if any(file.startswith(path + os.sep) and move.in_copy(file) for file in own)]
+
+
+def tell(causes: Iterable[str]) -> None:
+    if name := min(causes, default=""):
+        sys.stderr.write(
+            f"muster: a worker imported your project itself, because its copy lacks {first_line(name)}.\n"
+            "        Coverage may miss that code. Delete the file, or add it to `include` in muster.toml.\n"
+        )

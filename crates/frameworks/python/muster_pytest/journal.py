@@ -195,6 +195,10 @@ class Journal:
         if self.size:
             self.append({"unrestored": unrestored, "times": times})
 
+    def keep_lacking(self, names: list[str]) -> None:
+        if names and self.size:
+            self.append({"lacking": names})
+
     def keep_good_exit(self) -> None:
         self.append({"exited_well": True})
 

@@ -22,6 +22,8 @@ class Move:
         self.original = original
         # Python knows its working directory, and so the files of tests, only by the real path.
         self.copy = copy and os.path.realpath(copy)
+        # Directories of the original that Python still imports from, each with a file that its copy lacks.
+        self.lacking: dict[str, str] = {}
 
     def __bool__(self) -> bool:
         return bool(self.original and self.copy)

@@ -19,6 +19,7 @@ from muster_pytest import (
     beside,
     child,
     databases,
+    editable,
     garbage,
     journal,
     processes,
@@ -105,6 +106,7 @@ class Replay:
         reordered.tell_unchecked({record["unchecked"] for record in self.found if "unchecked" in record}, plugin.context.only_worker)
         databases.tell({record["shared_database"] for record in self.found if "shared_database" in record})
         unrestored.tell([record["unrestored"] for record in self.found if "unrestored" in record])
+        editable.tell(name for record in self.found for name in record.get("lacking", ()))
         ended: dict[int, tuple[child.Node, str | None]] = {}
         for record in self.found:
             if "worker" in record:

@@ -8,7 +8,8 @@ from collections import deque
 import pytest
 from _pytest.runner import CallInfo
 
-from muster_pytest import capture, contacts, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing, usage, wire
+from muster_pytest import capture, contacts, editable, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing
+from muster_pytest import usage, wire
 from muster_pytest.added import Added
 from muster_pytest.artifacts import Screenshots
 from muster_pytest.attempts import Allure
@@ -199,6 +200,7 @@ class Runner:
         self.give_back()
         self.databases.stop()
         self.journal.keep_summaries(self.unrestored.summary(), self.checks.times.summary())
+        self.journal.keep_lacking(editable.causes_of_original(self.context.move))
 
     def next_given(self):
         """Whether there is a test to run; waits for one."""

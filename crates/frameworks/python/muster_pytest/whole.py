@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from muster_pytest import capture, child, ci_lines, outcome
+from muster_pytest import capture, child, ci_lines, editable, outcome
 from muster_pytest.checks import Checks, WholeChecks
 from muster_pytest.runner import Runner
 
@@ -33,6 +33,9 @@ class NoJournal:
         pass
 
     def keep_summaries(self, unrestored: object, times: object) -> None:
+        pass
+
+    def keep_lacking(self, names: list[str]) -> None:
         pass
 
     def keep_stop(self, should_fail: object, should_stop: object) -> None:
@@ -90,6 +93,7 @@ class WholeSession(Runner):
         self.output.restore()
         if not self.is_replaced:
             self.ci_lines.print()
+            editable.tell(editable.causes_of_original(self.context.move))
 
 
 class FinishedSession(WholeSession):
