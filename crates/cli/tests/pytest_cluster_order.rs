@@ -76,6 +76,14 @@ fn failures_in_a_row_do_not_await_a_slow_test() {
     done.exits(1).says("7 selected = 2 passed + 5 failed").says("not all earlier tests ran before 5 failures");
 }
 
+/// The first test ends only after the one that waits behind it.
+#[test]
+fn worker_with_a_failure_takes_over_waiting_tests() {
+    let waits = "while not os.path.exists(checked): time.sleep(0.01)\ndef test_behind(): open(checked, 'w').close()";
+    let Some((_, done)) = run(&[("a", waits), ("b", "pass\ndef test_fails(): assert False")], "") else { return };
+    done.exits(1).says("4 selected = 3 passed + 1 failed").does_not_say("not all earlier tests ran");
+}
+
 #[test]
 fn skip_for_lack_of_data_is_checked() {
     let Some((_, done)) = run(&[FILLS, ("b", "if not (items := stock()): pytest.skip('no items')")], "") else {

@@ -162,3 +162,38 @@ fn task_on_all_slots_recalls_queue() {
     let tokens = vec![world.lease(2).token];
     assert_eq!(next(&mut recalls, &world, &[idle]), Some(Recall { session: busy, tokens }));
 }
+
+/// Creates a world in which the second of two workers holds only the last task, which waits for its check.
+fn with_doubt(count: u32) -> (World, Recalls, [u64; 2]) {
+    let (mut world, hoarder) = hoarded(count as usize);
+    world.finish(count - 1, Outcome::Returned).expect("handed back");
+    let checker = worker(&mut world, "w2");
+    let grants = muster_core::schedule::plan(&world.state, &[(checker, 1)].into());
+    world.apply(command::Kind::GrantLeases(GrantLeases { grants })).expect("granted");
+    let mut recalls = Recalls::default();
+    recalls.started(hoarder, world.lease(0).token);
+    recalls.started(checker, world.lease(count - 1).token);
+    assert_eq!(next(&mut recalls, &world, &[checker]), None);
+    recalls.doubted(checker, world.lease(count - 1).token);
+    (world, recalls, [hoarder, checker])
+}
+
+#[test]
+fn worker_that_awaits_a_check_takes_over() {
+    let (mut world, mut recalls, [hoarder, checker]) = with_doubt(3);
+    let tokens = vec![world.lease(1).token];
+    assert_eq!(next(&mut recalls, &world, &[checker]), Some(Recall { session: hoarder, tokens }));
+    world.finish(1, Outcome::Returned).expect("handed back");
+    let credits = [(hoarder, 50), (checker, 1)].into();
+    let grants = muster_core::schedule::plan_with(&world.state, &credits, &recalls.freed(&world.state, &credits));
+    assert_eq!(grants[0].session, checker);
+    world.apply(command::Kind::GrantLeases(GrantLeases { grants })).expect("granted");
+
+    // Both may be in their checks, and must not pass the task back and forth.
+    recalls.doubted(hoarder, world.lease(0).token);
+    (0..3).for_each(|_| recalls.tick(&world.state));
+    assert_eq!(next(&mut recalls, &world, &[hoarder, checker]), None);
+    let idle = worker(&mut world, "w3");
+    let tokens = vec![world.lease(1).token];
+    assert_eq!(next(&mut recalls, &world, &[hoarder, checker, idle]), Some(Recall { session: checker, tokens }));
+}

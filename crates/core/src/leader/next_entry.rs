@@ -120,7 +120,8 @@ impl<C: Caller> Leader<C> {
             return;
         }
         self.plan_due = false;
-        match self.spend_credits(schedule::plan(state, &credits)) {
+        let freed = self.recalls.freed(state, &credits);
+        match self.spend_credits(schedule::plan_with(state, &credits, &freed)) {
             Some(grants) => self.pending.push(grants, Origin::Grants),
             None => self.recall(state, &credits),
         }

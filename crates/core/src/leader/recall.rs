@@ -8,6 +8,9 @@
 //! Tasks of a group share something that was set up on that worker. They are asked back only if they belong to a suite,
 //! their group may be divided, and [`moving`] expects a gain.
 //!
+//! A failure that waits for its check leaves its slot free, but the check may begin at any time. So such slots count as
+//! idle only if no others are.
+//!
 //! Soft state: a new leader asks again.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +21,7 @@ use super::limits::RECALL_ANSWER_TICKS_MAX;
 use super::moving::{self, Move};
 use crate::State;
 use crate::schedule::demand::kept_sessions;
-use crate::schedule::{has_stretches, idle_slots};
+use crate::schedule::{Freed, has_stretches, idle_slots};
 use crate::state::Session;
 use crate::state::groups::GroupKey;
 
@@ -46,6 +49,8 @@ enum Known {
 pub struct Recalls {
     /// Progress by session and token.
     known: BTreeMap<(u64, u64), Known>,
+    /// Sessions and tokens of the started leases that wait for a check.
+    doubtful: BTreeSet<(u64, u64)>,
     /// Leases with tokens below these were granted before the last tick, and before the tick before it.
     granted_before: [u64; 2],
 }
@@ -59,6 +64,27 @@ impl Recalls {
     /// Notes that a worker executes this lease.
     pub fn started(&mut self, session: u64, token: u64) {
         self.known.insert((session, token), Known::Started);
+    }
+
+    /// Notes that a started lease has failed, and waits for its check.
+    pub fn doubted(&mut self, session: u64, token: u64) {
+        self.doubtful.insert((session, token));
+    }
+
+    /// Returns the slots that count as free although they have a lease.
+    pub fn freed(&self, state: &State, credits: &BTreeMap<u64, u32>) -> Freed {
+        let mut freed = Freed::new();
+        if self.doubtful.is_empty() || credits.iter().any(|(id, credits)| idle_slots(state, *id, *credits, 0).is_some())
+        {
+            return freed;
+        }
+        for (id, token) in &self.doubtful {
+            if let Some((session, at)) = state.session(*id).and_then(|session| Some((session, session.leased(*token)?)))
+            {
+                *freed.entry(*id).or_default() += slots_of(state, session, at);
+            }
+        }
+        freed
     }
 
     /// Forgets what was asked back from a session with a new stream. The request on the old stream may not have
@@ -79,13 +105,19 @@ impl Recalls {
     }
 
     fn forget_ended(&mut self, state: &State) {
-        self.known.retain(|(session, token), _| state.session(*session).is_some_and(|session| session.holds(*token)));
+        let is_held =
+            |(session, token): &(u64, u64)| state.session(*session).is_some_and(|session| session.holds(*token));
+        self.known.retain(|lease, _| is_held(lease));
+        self.doubtful.retain(is_held);
     }
 
     /// Returns the next leases to ask back, if slots are idle. `credits` is the number of leases that each session
     /// would take beyond those it holds. It is counted after all possible grants.
     pub fn next(&mut self, state: &State, credits: &BTreeMap<u64, u32>) -> Option<Recall> {
-        let mut idle: Vec<_> = credits.iter().filter_map(|(id, credits)| idle_slots(state, *id, *credits)).collect();
+        let freed = self.freed(state, credits);
+        let freed = |id: u64| freed.get(&id).copied().unwrap_or(0);
+        let mut idle: Vec<_> =
+            credits.iter().filter_map(|(id, credits)| idle_slots(state, *id, *credits, freed(*id))).collect();
         if idle.is_empty() {
             return None;
         }
@@ -100,7 +132,8 @@ impl Recalls {
         let waiting = state.sessions().filter(|session| session.taken_slots() > session.slots()).map(|session| {
             let movable = self.movable_groups(state, session);
             let is_wanted = |at: TaskRef| idle.iter().any(|(idle, _)| takes(state, idle, at, &movable));
-            let wanted: Vec<_> = self.waiting(state, session).filter(|(_, task)| is_wanted(*task)).collect();
+            let wanted: Vec<_> =
+                self.waiting(state, session, freed(session.id())).filter(|(_, task)| is_wanted(*task)).collect();
             (session, wanted, movable)
         });
         let (session, wanted, movable) =
@@ -138,12 +171,17 @@ impl Recalls {
 
     /// Returns the leases that wait in a session, first granted first. They wait behind as many leases as the session's
     /// slots are known to execute, or the worker has not reported them for a long time.
-    fn waiting<'a>(&'a self, state: &'a State, session: &'a Session) -> impl Iterator<Item = (u64, TaskRef)> + 'a {
+    fn waiting<'a>(
+        &'a self,
+        state: &'a State,
+        session: &'a Session,
+        freed: u32,
+    ) -> impl Iterator<Item = (u64, TaskRef)> + 'a {
         let known = |token: u64| self.known.get(&(session.id(), token)).copied();
-        let slots_of = |task: TaskRef| session.slots_of(state.task(task).and_then(|task| task.fit()));
+        let slots_of = |task: TaskRef| slots_of(state, session, task);
         let started = session.leases().filter(|(token, _)| known(*token) == Some(Known::Started));
         let started = started.fold(0u32, |sum, (_, task)| sum.saturating_add(slots_of(task)));
-        let mut not_heard_of = session.slots().saturating_sub(started);
+        let mut not_heard_of = session.slots().saturating_sub(started.saturating_sub(freed));
         let held_up = not_heard_of == 0;
         let waiting = session.leases().filter(move |(token, _)| known(*token) != Some(Known::Started));
         // The first of the other leases may already be running.
@@ -155,6 +193,10 @@ impl Recalls {
         let waiting = waiting.filter(move |(token, _)| known(*token).is_none());
         waiting.filter(move |(token, _)| held_up || *token < self.granted_before[1])
     }
+}
+
+fn slots_of(state: &State, session: &Session, at: TaskRef) -> u32 {
+    session.slots_of(state.task(at).and_then(|task| task.fit()))
 }
 
 /// Returns true if the session could execute the task now, and would get it.

@@ -21,7 +21,7 @@ pub fn grant_ahead(state: &State, credits: &BTreeMap<u64, u32>, commands: &[Comm
     if !state.index.ready.is_empty() {
         return Vec::new();
     }
-    let mut idle: Vec<_> = credits.iter().filter_map(|(id, credits)| idle_slots(state, *id, *credits)).collect();
+    let mut idle: Vec<_> = credits.iter().filter_map(|(id, credits)| idle_slots(state, *id, *credits, 0)).collect();
     let slots: usize = idle.iter().map(|(_, slots)| *slots as usize).sum();
     let tasks = if slots > 0 { added(state, commands, slots) } else { None };
     let Some(tasks) = tasks else { return Vec::new() };
@@ -38,10 +38,10 @@ pub fn grant_ahead(state: &State, credits: &BTreeMap<u64, u32>, commands: &[Comm
 }
 
 /// Returns the session and its number of slots without a lease, if it would take leases and is trusted. `credits` is
-/// the number of leases that it would take.
-pub(crate) fn idle_slots(state: &State, session: u64, credits: u32) -> Option<(&Session, u32)> {
+/// the number of leases that it would take. `freed` slots count as having no lease.
+pub(crate) fn idle_slots(state: &State, session: u64, credits: u32, freed: u32) -> Option<(&Session, u32)> {
     let session = state.session(session).filter(|session| !session.draining() && !session.is_taken())?;
-    let slots = session.idle_slots().min(credits);
+    let slots = session.idle_slots_with(freed).min(credits);
     (slots > 0 && state.trust(session.name()) == Trust::Full).then_some((session, slots))
 }
 

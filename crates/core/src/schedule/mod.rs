@@ -53,10 +53,18 @@ pub(crate) use stretch::file_of;
 pub(crate) use work::has_stretches;
 use work::{Pick, Work};
 
+/// Slots of each session whose leases wait for a check, so that other tasks can use them.
+pub type Freed = BTreeMap<u64, u32>;
+
 /// Plans leases for sessions that want some. `credits` is the number that each of them would take now. Returns at most
 /// [`PLAN_GRANTS_MAX`] grants, and the rest of the last program.
 pub fn plan(state: &State, credits: &BTreeMap<u64, u32>) -> Vec<Grant> {
-    let mut rooms = Rooms::of(state, credits);
+    plan_with(state, credits, &Freed::new())
+}
+
+/// Does the same as [`plan`], and counts the `freed` slots as idle.
+pub fn plan_with(state: &State, credits: &BTreeMap<u64, u32>, freed: &Freed) -> Vec<Grant> {
+    let mut rooms = Rooms::of(state, credits, freed);
     if rooms.is_empty() {
         return Vec::new();
     }

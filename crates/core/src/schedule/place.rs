@@ -73,7 +73,7 @@ pub(super) struct Rooms<'a> {
 }
 
 impl<'a> Rooms<'a> {
-    pub(super) fn of(state: &'a State, credits: &BTreeMap<u64, u32>) -> Self {
+    pub(super) fn of(state: &'a State, credits: &BTreeMap<u64, u32>, freed: &BTreeMap<u64, u32>) -> Self {
         let room = |(id, credits): (&u64, &u32)| {
             let session = state.session(*id).filter(|session| !session.draining())?;
             let trust = state.trust(session.name());
@@ -83,7 +83,8 @@ impl<'a> Rooms<'a> {
                 Trust::Probed(left) => credits.min(left),
                 Trust::None => 0,
             };
-            (credits > 0 && !session.is_taken()).then(|| SessionCapacity::of(state, session, trust, credits))
+            let idle = session.idle_slots_with(freed.get(id).copied().unwrap_or(0));
+            (credits > 0 && !session.is_taken()).then(|| SessionCapacity::of(state, session, trust, credits, idle))
         };
         let rooms: Vec<_> = credits.iter().filter_map(room).collect();
         let mut by_label: BTreeMap<u32, BTreeSet<Place>> = BTreeMap::new();
@@ -342,7 +343,7 @@ impl<'a> Rooms<'a> {
 }
 
 impl<'a> SessionCapacity<'a> {
-    fn of(state: &'a State, session: &'a Session, trust: Trust, credits: u32) -> Self {
+    fn of(state: &'a State, session: &'a Session, trust: Trust, credits: u32, idle: u32) -> Self {
         let fits = &state.index.fits;
         let mut open = BTreeMap::new();
         let groups = session.groups.iter().map(|(group, tasks)| (group, Some(tasks)));
@@ -353,7 +354,6 @@ impl<'a> SessionCapacity<'a> {
                 open.insert(*group, Open::of(tasks, of_group));
             }
         }
-        let idle = session.idle_slots();
         let labels = session.labels().iter().filter_map(|(key, value)| fits.label_number(key, value));
         let amounts = session.resources().keys().flat_map(|name| fits.amount_numbers(name));
         let labels = std::iter::once(ANY).chain(labels).chain(amounts).collect();

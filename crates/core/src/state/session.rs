@@ -128,7 +128,12 @@ impl Session {
 
     /// Returns the number of slots without a lease.
     pub fn idle_slots(&self) -> u32 {
-        self.slots.saturating_sub(self.taken_slots)
+        self.idle_slots_with(0)
+    }
+
+    /// The same, if the leases of `freed` slots do not count.
+    pub(crate) fn idle_slots_with(&self, freed: u32) -> u32 {
+        self.slots.saturating_sub(self.taken_slots.saturating_sub(freed))
     }
 
     /// Returns true if the session holds a lease that needs the worker for itself.
