@@ -2,8 +2,9 @@
 //!
 //! It implements the runner's side of `docs/runner-protocol.md` ([`protocol`], [`link`]). The program's dialect defines
 //! what a batch means: [`libtest`] is Rust's test harness, [`go`] is Go's, and [`adapter`] is any framework that a
-//! project describes. The process has one thread. The keeper may kill it at any time with everything that it started;
-//! nothing that it holds is needed afterwards. [`lister`] is a similar process that lists tests and runs none.
+//! project describes. The process has one thread, and perhaps one for a [`relay`]. The keeper may kill it at any time
+//! with everything that it started; nothing that it holds is needed afterwards. [`lister`] is a similar process that
+//! lists tests and runs none.
 
 mod adapter;
 mod child;
@@ -16,6 +17,7 @@ mod lister;
 mod main_loop;
 mod outputs;
 mod printed;
+mod relay;
 mod runner;
 mod selection;
 mod stream;

@@ -10,6 +10,10 @@ pub(crate) const BATCH_ITEMS_MAX: u32 = 65_536;
 pub(crate) const READ_BYTES: usize = 64 << 10;
 /// Size of a pipe that keeps writes separate.
 pub(crate) const WRITES_PIPE_BYTES: usize = 1 << 20;
+/// Pause after a program has printed a little, so that more is copied at once.
+pub(crate) const RELAY_PAUSE: Duration = Duration::from_micros(100);
+/// Size from which there is no such pause, because the pipe could fill up.
+pub(crate) const RELAY_PAUSE_BYTES_MAX: usize = 16 << 10;
 /// Maximum size of a log entry. Longer data is not treated as an entry.
 pub(crate) const LOG_ENTRY_BYTES_MAX: usize = 1 << 20;
 /// Size of the parts at the beginning and the end of a failed test's output that are searched for its panic.

@@ -1,6 +1,7 @@
 //! Reads the output of this process and of the programs that it starts. The keeper has opened one file, to which all of
 //! them append.
 
+use std::cell::OnceCell;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
@@ -10,10 +11,12 @@ use std::path::Path;
 use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::limits::{PAST_CAPTURE_BYTES_MAX, PRINTED_KEPT_BYTES_MAX};
+use crate::relay::Relay;
 
 /// That file.
 pub(crate) struct Printed {
     file: File,
+    relay: OnceCell<Relay>,
     /// Position up to which the output was accounted for.
     told: u64,
     /// Position up to which disk space was released.
@@ -23,12 +26,21 @@ pub(crate) struct Printed {
 impl Printed {
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let file = File::options().read(true).append(true).open(path)?;
-        Ok(Self { file, told: 0, freed: 0 })
+        Ok(Self { file, relay: OnceCell::new(), told: 0, freed: 0 })
     }
 
     /// Returns another descriptor to which a process can print.
     pub(crate) fn descriptor(&self) -> io::Result<File> {
         self.file.try_clone()
+    }
+
+    /// The same, but it is a pipe.
+    pub(crate) fn pipe(&self) -> io::Result<File> {
+        if let Some(relay) = self.relay.get() {
+            return relay.descriptor();
+        }
+        let relay = Relay::to(self.descriptor()?)?;
+        self.relay.get_or_init(|| relay).descriptor()
     }
 
     /// Adds output of a process that belongs to none of its tests.
@@ -38,6 +50,7 @@ impl Printed {
     }
 
     pub(crate) fn bytes(&self) -> io::Result<u64> {
+        self.relay.get().map_or(Ok(()), Relay::flush)?;
         Ok(self.file.metadata()?.len())
     }
 

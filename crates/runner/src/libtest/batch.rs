@@ -111,7 +111,7 @@ impl<'a> BatchProcess<'a> {
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         match self.waiting.values().next().filter(|_| self.alone) {
             Some(item) => Process::start(program, &args, Some(item), alone::output_of(item)?),
-            None => Process::start(program, &args, None, runner.printed.descriptor()?),
+            None => Process::start(program, &args, None, runner.printed.pipe()?),
         }
     }
 

@@ -60,7 +60,7 @@ pub(super) fn execute(
     let args: Vec<&str> = args.map(String::as_str).collect();
     let printed_bytes = runner.printed.bytes()?;
     runner.printed.account(printed_bytes);
-    let Ok(mut process) = Process::start(program, &args, None, runner.printed.descriptor()?) else {
+    let Ok(mut process) = Process::start(program, &args, None, runner.printed.pipe()?) else {
         // Each test then runs alone and reports the error itself.
         return Ok(items);
     };

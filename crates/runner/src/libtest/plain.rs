@@ -73,7 +73,7 @@ pub(super) fn execute(
     runner.flush()?;
     let from = runner.printed.bytes()?;
     runner.printed.account(from);
-    let end = Process::start(&program, &args, None, runner.printed.descriptor()?)?.end(runner)?;
+    let end = Process::start(&program, &args, None, runner.printed.pipe()?)?.end(runner)?;
     if end.signal > 0 && runner.is_told()? {
         // The keeper has killed the process and knows the reason.
         return Ok(());

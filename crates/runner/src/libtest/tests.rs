@@ -47,6 +47,14 @@ fn failure_without_output_runs_once() {
     assert_eq!(told.said[4..], ["result 1 failed failed", "result 2 failed Error: 1"]);
 }
 
+/// A shell opens that name anew, and would empty a file.
+#[test]
+fn output_survives_a_redirection_to_stderr() {
+    let script = "printf 'test a ... '; echo first; echo second >/dev/stderr; echo FAILED; entry failed a
+        printf '\\nfailures:\\n\\n---- a stdout ----\\nError: 1\\n\\nfailures:\\n    a\\n\\ntest result: FAILED.\\n'; exit 101";
+    assert_eq!(told_of(script, &["a"]).outputs, ["first\nsecond\nError: 1\n\n"]);
+}
+
 #[test]
 fn failure_of_a_child_is_not_that_of_its_test() {
     let told = told_of("entry failed a; entry ok a; entry ok b; echo 'test result: ok. 2 passed'; echo", &["a", "b"]);
