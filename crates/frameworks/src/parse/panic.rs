@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::text::{find, joined, place, rfind, without_newline};
+use super::text::{find, joined, place, rfind, without_colours, without_newline};
 use crate::limits::CASE_MESSAGE_LINES_MAX;
 
 /// Lines that the standard library prints after a message.
@@ -38,6 +38,25 @@ pub fn fatal_panic(output: &[u8]) -> Option<Panic> {
         last_of_threads.extend(panic.map(|panic| (thread, (number, panic))));
     }
     last_of_threads.into_values().min_by_key(|(number, _)| *number).map(|(_, panic)| panic)
+}
+
+/// Returns the reason for a failure. Libraries for snapshots print the place in the test themselves: expect-test fails
+/// without a panic, and that of insta is in its own code.
+pub fn reason(output: &[u8]) -> Option<Panic> {
+    const EXPECT: &str = "expect test failed";
+    let after = |from: usize, mark: &[u8]| {
+        let mut lines = output[from..].split(|byte| *byte == b'\n').map(without_colours);
+        lines.find_map(|line| place(line.trim_ascii().strip_prefix(mark)?))
+    };
+    let Some(panic) = fatal_panic(output) else {
+        let (file, line) = after(find(output, EXPECT.as_bytes())?, b"--> ")?;
+        return Some(Panic { message: EXPECT.to_owned(), file, line });
+    };
+    let summary = panic.message.starts_with("snapshot assertion").then(|| rfind(output, b" Snapshot Summary "));
+    Some(match summary.flatten().and_then(|from| after(from, b"Source: ")) {
+        Some((file, line)) => Panic { file, line, ..panic },
+        None => panic,
+    })
 }
 
 /// Returns the error that a test has returned, with its causes. The harness prints it after all output of the test.
@@ -132,6 +151,17 @@ mod tests {
     fn message_has_no_colours() {
         let output = b"thread 't' panicked at a.rs:3:1:\nunequal:\n\x1b[31m<  a: \x1b[1;48;5;52m1,\x1b[0m\n\x1b[32m>  a: 2\x1b[0m\n";
         assert_eq!(fatal_panic(output), panic("unequal: < a: 1, > a: 2", "a.rs", 3));
+    }
+
+    #[test]
+    fn snapshot_failures_have_the_place_of_their_test() {
+        let expect =
+            b"\n\x1b[1m\x1b[91merror\x1b[97m: expect test failed\x1b[0m\n   \x1b[1m\x1b[34m-->\x1b[0m a.rs:2:17\n";
+        assert_eq!(reason(expect), panic("expect test failed", "a.rs", 2));
+        let insta = b"Source: x.rs:1\n-- Snapshot Summary --\nSource: a.rs:6\n\n\
+            thread 'e' panicked at insta/runtime.rs:734:13:\nsnapshot assertion for 'e' failed in line 6\n";
+        assert_eq!(reason(insta), panic("snapshot assertion for 'e' failed in line 6", "a.rs", 6));
+        assert_eq!(reason(b"--> a.rs:1:1\nexpect test failed\n"), None);
     }
 
     #[test]

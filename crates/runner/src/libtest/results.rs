@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
-use muster_frameworks::parse::panic::{fatal_panic, returned_error};
+use muster_frameworks::parse::panic::{reason, returned_error};
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
 use crate::child::End;
@@ -25,7 +25,7 @@ pub(super) fn failure(item: &Item, why: &str) -> TestResult {
         output_bytes: bytes_of(item),
         ..Default::default()
     };
-    match printed.iter().find_map(|part| fatal_panic(part)) {
+    match printed.iter().find_map(|part| reason(part)) {
         Some(panic) => (result.message, result.file, result.line) = (panic.message, panic.file, panic.line),
         None => result.message = said(why, &printed.concat()),
     }
