@@ -172,6 +172,7 @@ fn selection_matches_cargo_test() {
     assert_eq!(names(&["alpha", "--", "--bench", "timing"]), ["alpha::bench/timing of_the_benchmark"]);
     assert_eq!(names(&["--", "-p", "beta", "--tests"]), ["beta::own_harness"]);
     project.run(&["--", "--lib", "--", "no_such_test"]).exits(4).says("nothing selected");
+    project.run(&["alpha", "beta"]).exits(4).says("name several packages with -- -p ONE -p OTHER");
     project.run(&["--", "--", "--logfile", "x"]).exits(2).says("--junit");
     project.run(&["nowhere"]).exits(4).says("Cargo.toml in");
 }

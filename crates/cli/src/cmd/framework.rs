@@ -50,6 +50,7 @@ const OTHER_WAYS: &str = "choose what to run:
 /// user chose none, or if `muster.toml` is wrong.
 pub(super) fn choose(args: &RunArgs, place: &ProjectDir) -> Result<(Chosen, Option<String>), Failure> {
     let adapters = adapters(&place.root)?;
+    let nothing_found = |looked: &[String]| several_crates(args, place).unwrap_or_else(|| nothing_found(looked));
     let only = |found: Result<Found, Vec<String>>| match found {
         Ok(found) => Ok((found.chosen, None)),
         Err(looked) => Err(nothing_found(&looked)),
@@ -84,7 +85,14 @@ pub(super) fn choose(args: &RunArgs, place: &ProjectDir) -> Result<(Chosen, Opti
             Err(lines) => looked.extend(lines),
         }
     }
-    decide(found, &looked)
+    if found.is_empty() { Err(nothing_found(&looked)) } else { decide(found, &looked) }
+}
+
+/// Returns the failure for several directories that each have a manifest of cargo.
+fn several_crates(args: &RunArgs, place: &ProjectDir) -> Option<Failure> {
+    let is_crate = |path| cargo::detect::detect(&place.cwd, &place.root, std::slice::from_ref(path)).is_ok();
+    let why = "nothing selected: cargo takes one directory; name several packages with -- -p ONE -p OTHER";
+    (args.paths.len() > 1 && args.paths.iter().all(is_crate)).then(|| Failure::nothing_selected(why))
 }
 
 /// Returns true if the arguments contain options that only pytest has.
