@@ -7,7 +7,9 @@ use std::path::Path;
 
 use muster_frameworks::Framework;
 use muster_frameworks::pytest::listing::Listing;
-use muster_proto::v1::{ListTasksRequest, Outcome, OutputRequest, RunOptions, RunSummary, TaskRow, Verdict};
+use muster_proto::v1::{
+    AttemptReport, ListTasksRequest, Outcome, OutputRequest, RunOptions, RunSummary, TaskRow, Verdict,
+};
 use muster_report::ends::LATE_TEARDOWN;
 
 use super::output_batches::OutputBatches;
@@ -34,6 +36,8 @@ pub(crate) struct Reporting {
     go_json: bool,
     /// True if a test has died with its process, or was lost with it.
     has_deaths: bool,
+    /// True if a test has failed with a panic, which ends a process of Go.
+    has_panics: bool,
     run_id: String,
     /// Reasons why the run is not green although its results are: exit code and message.
     spoiled: Vec<(u8, String)>,
@@ -65,6 +69,7 @@ impl Reporting {
             junit_filled: None,
             go_json: args.go_json,
             has_deaths: false,
+            has_panics: false,
             run_id: run_id.to_owned(),
             spoiled: Vec::new(),
         })
@@ -111,6 +116,9 @@ impl Reporting {
     pub(crate) fn row(&mut self, row: &TaskRow, output: Option<&[u8]>) {
         use Outcome::{Crashed, Lost, Preempted, TimedOut};
         let mut reports = row.attempts.iter().filter_map(|attempt| attempt.report.as_ref());
+        let is_panic =
+            |report: &AttemptReport| report.outcome() == Outcome::Failed && report.message.contains("panic: ");
+        self.has_panics |= reports.clone().any(is_panic);
         self.has_deaths |= reports.any(|report| matches!(report.outcome(), Crashed | TimedOut | Lost | Preempted));
         self.reports.tell(Event::Row { row, output });
     }
@@ -150,8 +158,9 @@ impl Reporting {
     pub(crate) async fn finish(mut self, context: &Context, run: &RunSummary) -> u8 {
         let run = &self.judged(run);
         let asked = run.options.as_ref().and_then(|options| Invocation::of(options.runner.as_ref()?));
-        if self.has_deaths && asked.is_some_and(|asked| asked.measures_coverage()) {
-            self.reports.tell(Event::Say("WARNING a test process was killed: coverage may lack some tests"));
+        if (self.has_deaths || self.has_panics) && asked.is_some_and(|asked| asked.measures_coverage()) {
+            let cause = if self.has_deaths { "a test process was killed" } else { "a test has panicked" };
+            self.reports.tell(Event::Say(&format!("WARNING {cause}: coverage may lack some tests")));
         }
         self.reports.tell(Event::Ended(run));
         let (forgiven, mut spoiled): (Vec<_>, Vec<_>) = self.spoiled.drain(..).partition(|(code, _)| *code == OK);

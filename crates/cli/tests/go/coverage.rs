@@ -143,3 +143,12 @@ fn cluster_has_the_coverage_of_go_test() {
     let _worker = nodes.worker(&module.sandbox, "w1", "--slots 2");
     compare(&module, &nodes.line("run"), "-coverpkg=./... ./...");
 }
+
+#[test]
+fn panic_warns_of_lost_coverage() {
+    let Some(module) = module() else { return };
+    let tests = "func TestA(t *testing.T) { F() }\nfunc TestB(t *testing.T) { panic(1) }\nfunc TestC(t *testing.T) {}";
+    module.sandbox.write("project/first/a_test.go", format!("package p\nimport \"testing\"\n{tests}\n"));
+    muster(&module, "run ./first -- -cover").exits(1).says("WARNING a test has panicked: coverage may lack");
+    muster(&module, "run ./first").exits(1).does_not_say("coverage");
+}
