@@ -5,6 +5,7 @@ mod coverage;
 mod json;
 mod linking;
 mod notes;
+mod order;
 mod output;
 mod settings;
 mod sizes;

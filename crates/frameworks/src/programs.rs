@@ -102,7 +102,7 @@ fn make(names: &mut Names, listing: &Listing) -> Result<Vec<TaskSpec>, TooLarge>
 }
 
 /// Returns a lower priority for a later place.
-fn priority(place: usize) -> i32 {
+pub fn priority(place: usize) -> i32 {
     i32::try_from(place).map_or(i32::MIN, |place| -place)
 }
 

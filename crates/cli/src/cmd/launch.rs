@@ -69,8 +69,9 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
         }
         Some((mut reader, run)) => {
             let specs = resume::specs_of(&mut reader, &run).await?;
-            if matches!(source, Source::Programs(_)) {
+            if let Source::Programs(asked) = &source {
                 selection::in_order_of(&mut tasks, &specs);
+                asked.keep_places(&mut tasks, &specs);
                 if resume::may_lack_tasks(&run) {
                     tasks.truncate(specs.len());
                 }

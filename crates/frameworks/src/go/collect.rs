@@ -71,7 +71,8 @@ pub fn collect(
         }
     };
     let (built, taken) = thread::scope(|scope| {
-        let takers = thread::available_parallelism().map_or(1, usize::from);
+        let processors = || thread::available_parallelism().map_or(1, usize::from);
+        let takers = if request.arguments.is_serial() { 1 } else { processors() };
         let takers: Vec<_> = (0..takers).map(|_| scope.spawn(take)).collect();
         let built = build::run(command, request.stop, tell);
         over.store(true, Ordering::Release);
@@ -80,7 +81,6 @@ pub fn collect(
             takers.into_iter().map(|taker| taker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         (built, taken.fold(rung, Result::and))
     });
-    packages.add_unselected();
     for line in packages.percentages.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         tell(line.as_bytes());
     }
@@ -103,12 +103,11 @@ struct Packages<'a> {
     profile: Option<Profile>,
     /// Programs that have tests. They are kept for their names, each of which must be unique.
     programs: Mutex<Vec<TestProgram>>,
-    /// Packages with a `TestMain`, none of whose tests is selected.
-    unselected: Mutex<Vec<Listing>>,
+    /// Packages with a `TestMain`, none of whose tests is selected. Alone they would make a mistyped `-run` look like a
+    /// pass, so they wait here. `None` once any package has something to run.
+    unselected: Mutex<Option<Vec<Listing>>>,
     /// Lines with the coverage of packages that have no task.
     percentages: Mutex<Vec<String>>,
-    /// True once any package has something to run.
-    has_listed: AtomicBool,
     listed: &'a (dyn Fn(Listing) + Sync),
 }
 
@@ -120,9 +119,8 @@ impl<'a> Packages<'a> {
             base,
             profile,
             programs: Mutex::default(),
-            unselected: Mutex::default(),
+            unselected: Mutex::new(Some(Vec::new())),
             percentages: Mutex::default(),
-            has_listed: AtomicBool::new(false),
             listed,
         }
     }
@@ -196,8 +194,10 @@ impl<'a> Packages<'a> {
             }
             Ok(tests) if tests.is_empty() && listing::has_main(start) => {
                 listing = self.as_whole(name, start, run)?;
-                if !listing::has_no_tests(start) {
-                    self.unselected.lock().unwrap_or_else(PoisonError::into_inner).push(listing);
+                if !listing::has_no_tests(start)
+                    && let Some(waiting) = &mut *self.unselected.lock().unwrap_or_else(PoisonError::into_inner)
+                {
+                    waiting.push(listing);
                     return Ok(());
                 }
             }
@@ -213,17 +213,9 @@ impl<'a> Packages<'a> {
                 listing.tests.extend(tests.into_iter().map(|name| Test { program: 0, name, group }));
             }
         }
-        self.has_listed.store(true, Ordering::Relaxed);
-        (self.listed)(listing);
+        let earlier = self.unselected.lock().unwrap_or_else(PoisonError::into_inner).take();
+        earlier.into_iter().flatten().chain([listing]).for_each(self.listed);
         Ok(())
-    }
-
-    /// Reports the packages that only run their `TestMain`. Alone they would make a mistyped `-run` look like a pass.
-    fn add_unselected(&self) {
-        let wholes = std::mem::take(&mut *self.unselected.lock().unwrap_or_else(PoisonError::into_inner));
-        for whole in wholes.into_iter().filter(|_| self.has_listed.load(Ordering::Relaxed)) {
-            (self.listed)(whole);
-        }
     }
 
     fn program(&self, name: &str, start: &Start, run: Option<&str>, tests: usize) -> TestProgram {

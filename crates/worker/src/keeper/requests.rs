@@ -66,7 +66,7 @@ impl Keeper {
     }
 
     /// Returns true if a program of this run must run alone on this worker.
-    fn runs_one_at_a_time(&self, start: &Start) -> bool {
+    pub(super) fn runs_one_at_a_time(&self, start: &Start) -> bool {
         let run = start.task.unwrap_or_default().run;
         let context = self.contexts.get(&run).and_then(Option::as_ref);
         context.and_then(|context| context.told().runner.as_ref()).is_some_and(|runner| runner.one_at_a_time)

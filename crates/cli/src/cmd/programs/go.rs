@@ -13,7 +13,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use muster_frameworks::described;
 use muster_frameworks::go::arguments::{Arguments, is_fail_fast};
 use muster_frameworks::go::{GoError, Request, Stop, collect, cover, detect, settings};
-use muster_frameworks::programs::{Tasks, limit_groups};
+use muster_frameworks::programs::{Tasks, limit_groups, priority};
 use muster_proto::v1::{RunSummary, RunnerSpec, TestProgram, Verdict};
 use muster_report::plural::counted;
 use tokio::sync::mpsc;
@@ -182,13 +182,16 @@ impl Go {
             let made = tasks.lock().unwrap_or_else(PoisonError::into_inner).of(&listing);
             match made {
                 Ok(mut made) => {
+                    let place = packages.fetch_add(1, Ordering::Relaxed);
                     for task in &mut made {
                         // The test that stands for a whole package has no name.
                         task.name.truncate(task.name.trim_end().len());
+                        if self.arguments.is_serial() {
+                            task.priority = priority(place);
+                        }
                     }
                     self.at_once.iter().for_each(|count| limit_groups(&mut made, *count));
                     tests.fetch_add(made.len(), Ordering::Relaxed);
-                    packages.fetch_add(1, Ordering::Relaxed);
                     self.tell(News::Tasks(made));
                 }
                 Err(error) => {

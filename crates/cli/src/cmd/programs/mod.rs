@@ -120,6 +120,18 @@ impl Invocation {
         }
     }
 
+    fn is_serial_go(&self) -> bool {
+        self.framework == Framework::Go.name() && Arguments::read(&self.words).is_ok_and(|read| read.is_serial())
+    }
+
+    /// Gives tasks the priority that a run holds, if it stands for the order of Go's packages. An older muster has set
+    /// none, and a package that did not build has moved the others.
+    pub(super) fn keep_places(&self, tasks: &mut [TaskSpec], held: &[TaskSpec]) {
+        if self.is_serial_go() {
+            tasks.iter_mut().zip(held).for_each(|(task, held)| task.priority = held.priority);
+        }
+    }
+
     pub(super) fn wants_go_json(&self) -> bool {
         self.framework == Framework::Go.name() && Arguments::read(&self.words).is_ok_and(|arguments| arguments.json)
     }
@@ -230,8 +242,10 @@ async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Invocation) -> Re
 }
 
 fn runner(asked: &Invocation, programs: Vec<TestProgram>) -> RunnerSpec {
-    // `cargo test` runs one program at a time, but `go test` runs packages in parallel.
-    let one_at_a_time = asked.framework == Framework::Cargo.name() && !asked.isolate && !asked.split;
+    // `cargo test` runs one program at a time, but `go test` runs packages in parallel. With `-p 1`, a package that is one
+    // task must not be overtaken, and tests that run again alone after a crash must not take several slots.
+    let is_whole_cargo = asked.framework == Framework::Cargo.name() && !asked.isolate && !asked.split;
+    let one_at_a_time = is_whole_cargo || asked.is_serial_go();
     let (plugin, argv) = (BATCH_PLUGIN.to_owned(), asked.to_argv());
     RunnerSpec { plugin, argv, programs, one_at_a_time, ..RunnerSpec::default() }
 }
@@ -332,11 +346,7 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
         selected.runner.iter_mut().for_each(|runner| runner.writes.push(option.clone()));
         selected.written.push(path);
     }
-    if let Some(count) = at_once {
-        draft.options().groups_pinned = true;
-        // After a crash, tests that run again alone would take several slots at once.
-        selected.runner.iter_mut().for_each(|runner| runner.one_at_a_time = count == 1);
-    }
+    draft.options().groups_pinned |= at_once.is_some();
     selected.runner.iter_mut().for_each(share_variables);
     draft.options().runner = selected.runner.take();
     Ok(selected)

@@ -121,7 +121,10 @@ impl Keeper {
     /// Returns true if an earlier entry needs more slots than are free, and no existing runner can take it. Later
     /// entries must wait for it, because otherwise enough slots might never be free at once.
     pub(super) fn is_behind_a_large_one(&self, at: usize) -> bool {
-        let ahead = self.queue.iter().take(at).filter(|start| start.slots > 1);
+        // With a single slot, a runner would otherwise pass a program that is one command.
+        let takes_all =
+            |start: &Start| self.slots.len() == 1 && start.item.is_empty() && self.runs_one_at_a_time(start);
+        let ahead = self.queue.iter().take(at).filter(|start| start.slots > 1 || takes_all(start));
         let mut ahead = ahead.filter(|start| !(0..self.slots.len()).any(|slot| self.would_take(slot, start)));
         ahead.any(|start| self.room_for(Needs::of(start)) == StartCheck::TooFewSlots)
     }
