@@ -32,6 +32,8 @@ def take_over(config):
         return
     from pytest_cov import engine
 
+    # Before version 7, each test of another process would get one more measurement.
+    plugin.pid = os.getpid()
     inherited = plugin.cov_controller
     inherited.cov.stop()
     before = os.getcwd()

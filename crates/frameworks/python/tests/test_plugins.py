@@ -73,6 +73,15 @@ def test_contexts_of_coverage_are_those_of_the_tests(suite, keeper):
     assert {"test_a.py::test_0|run", "test_b.py::test_1|run"} <= set(data.measured_contexts())
 
 
+def test_runner_has_one_measurement(suite, keeper):
+    """Before version 7, pytest-cov began another one for each test of a forked process."""
+    pytest.importorskip("pytest_cov")
+    test = "import os, pytest\n@pytest.mark.no_cover\ndef test_0(cov, pytestconfig):\n"
+    suite(**{**SOURCE, "test_a": test + "    assert pytestconfig.pluginmanager.getplugin('_cov').pid == os.getpid()\n"})
+    runner = keeper.run_all("-p", "pytest_cov", "--cov=pkg")
+    assert {result["outcome"] for result in runner.results.values()} == {"passed"}
+
+
 def test_coverage_can_be_appended(suite, keeper, monkeypatch):
     pytest.importorskip("pytest_cov")
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
