@@ -134,6 +134,7 @@ run: tests may have changed either.
     warned.py       ... such as warnings, which often repeat
     beside.py       ... of what plugins keep beside a report
     replay.py       the template gives pytest what runners left
+    unpickling.py   ... with objects that may be hard to make again
     recorders.py    ... and only the template calls hooks that write reports down
     bundle.py       ... and on a cluster, a process of the submitting command gives it what all workers left
     capture.py      captured output in files that outlive the process

@@ -30,6 +30,8 @@ def registries(config: pytest.Config) -> list[tuple[str, str, WeakKeyDictionary]
 
 
 def of(report: pytest.TestReport, known: list[tuple[str, str, WeakKeyDictionary]]) -> list[Kept]:
+    # The report of a subtest cannot be a key.
+    known = known if type(report).__hash__ is not None else []
     return [(module, name, registry[report]) for module, name, registry in known if report in registry]
 
 

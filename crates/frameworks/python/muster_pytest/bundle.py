@@ -6,14 +6,20 @@ it makes only plain data, and runs no code.
 
 from __future__ import annotations
 
-import io
 import json
 import os
-import pickle
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from muster_pytest import beside, journal, limits, measure, replay, snapshots
+from muster_pytest import (
+    beside,
+    journal,
+    limits,
+    measure,
+    replay,
+    snapshots,
+    unpickling,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -21,13 +27,6 @@ if TYPE_CHECKING:
     import pytest
 
 NAME, ABOUT, COVERAGE = "bundle", "about.json", "coverage"
-# Classes that only hold values, and that a pickle cannot change.
-PLAIN = {
-    "builtins": ("set", "frozenset", "complex"),
-    "collections": ("OrderedDict",),
-    "datetime": ("date", "time", "datetime", "timedelta", "timezone"),
-    "decimal": ("Decimal",),
-}
 
 
 def write(config: pytest.Config, directory: str, found: list[replay.Record]) -> None:
@@ -71,7 +70,8 @@ def read(config: pytest.Config, paths: list[str]) -> tuple[list[replay.Record], 
             for name in archive.namelist():
                 if name.endswith(journal.SUFFIX):
                     with archive.open(name) as file:
-                        found += [moved(record, about["boot_ns"], here, registries) for record in replay.of_runner(config, file, load)]
+                        records = replay.of_runner(config, file, unpickling.load_foreign)
+                        found += [moved(record, about["boot_ns"], here, registries) for record in records]
                 elif name == COVERAGE:
                     measure.add(config, archive.read(name), here)
     found.sort(key=lambda record: record["at"])
@@ -98,30 +98,3 @@ def moved(record: replay.Record, boot_ns: int, here: Callable[[str], str], regis
     record["is_foreign"] = True
     record["beside"] = [[kept for kept in of_report if kept[:2] in registries] for of_report in record.get("beside", ())]
     return record
-
-
-class Unknown:
-    """Stands for an object of any other class. It keeps that object's attributes, and ignores anything else."""
-
-    def __init__(self, *_arguments: object, **_named: object) -> None:
-        pass
-
-    __setitem__ = __call__ = append = extend = __init__
-
-    def __setstate__(self, state: object) -> None:
-        if isinstance(state, dict):
-            vars(self).update(state)
-
-    def __repr__(self) -> str:
-        return f"<{type(self).__name__} of a worker>"
-
-
-class PlainData(pickle.Unpickler):
-    def find_class(self, module: str, name: str) -> Any:
-        if module.startswith("pathlib"):
-            return lambda *parts: os.path.join("", *parts)
-        return super().find_class(module, name) if name in PLAIN.get(module, ()) else type(name, (Unknown,), {})
-
-
-def load(data: bytes) -> Any:
-    return PlainData(io.BytesIO(data)).load()

@@ -7,7 +7,6 @@ it, and then the end of every worker.
 from __future__ import annotations
 
 import os
-import pickle
 import warnings
 from itertools import repeat
 from typing import IO, TYPE_CHECKING, Any
@@ -24,6 +23,7 @@ from muster_pytest import (
     journal,
     processes,
     reordered,
+    unpickling,
     unrestored,
     warned,
 )
@@ -67,7 +67,7 @@ def records(config: pytest.Config, directory: str) -> tuple[list[Record], list[s
     found: list[Record] = []
     for name in journals(directory):
         with open(os.path.join(directory, name), "rb") as file, garbage.paused():
-            found += of_runner(config, file, pickle.loads)
+            found += of_runner(config, file, unpickling.load)
     found.sort(key=lambda record: record["at"])
     return found, list(journal.died(directory)) if directory else []
 

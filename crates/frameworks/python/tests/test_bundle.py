@@ -35,7 +35,7 @@ def test_reading_runs_no_code(bundle, tmp_path):
     own.attribute = 2
     plain = {"set": {1}, "day": datetime.date(2026, 1, 2), "bytes": b"x"}
     record = {**plain, "runs": Runs(str(tmp_path / "made")), "own": own, "path": pathlib.Path("/a/b")}
-    loaded = bundle.load(pickle.dumps(record, 5))
+    loaded = bundle.unpickling.load_foreign(pickle.dumps(record, 5))
     assert not (tmp_path / "made").exists()
     assert {key: loaded[key] for key in plain} == plain
     assert (repr(loaded["own"]), loaded["path"]) == ("<Own of a worker>", "/a/b")

@@ -192,6 +192,35 @@ class Writer:
     assert keeper.share("-p", "scenarios", slots=1) == (0, "story of test_0 setup, story of test_0 call, story of test_0 teardown\n")
 
 
+def test_reports_of_subtests_have_nothing_beside_them(suite, keeper, installed):
+    """They cannot be keys of a dictionary."""
+    installed("scenarios", "import weakref\nstories = weakref.WeakKeyDictionary()\ndef pytest_runtest_makereport(): pass\n")
+    suite(test_a="import unittest\nclass Test(unittest.TestCase):\n    def test_0(self):\n        with self.subTest(i=1): pass\n")
+    assert keeper.share("-p", "scenarios", "--durations=1", slots=1)[0] == 0
+    assert [result["outcome"] for result in keeper.results.values()] == ["passed"]
+
+
+@pytest.mark.parametrize(("value", "shown"), [("ApiError(404, 'gone')", "ApiError('404: gone') 404"), ("Fragile()", "<Fragile of")])
+def test_report_with_an_object_that_cannot_be_unpickled(suite, keeper, value, shown):
+    conftest = f"""
+    import pytest
+    class ApiError(Exception):
+        def __init__(self, status, text):
+            super().__init__(f"{{status}}: {{text}}")
+            self.status = status
+    class Fragile:
+        def __init__(self): self.status = 1
+        def __setstate__(self, state): raise KeyError
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(): (yield).get_result().error = {value}
+    def pytest_terminal_summary(terminalreporter):
+        print(*(f"{{report.error!r}} {{report.error.status}}" for report in terminalreporter.stats["passed"]))
+    """
+    suite(conftest=conftest, test_a="def test_0(): pass\n")
+    code, printed = keeper.share(slots=1)
+    assert code == 0 and shown in printed, printed
+
+
 def test_a_plugin_that_asks_is_told_of_workers(suite, keeper, installed):
     installed(
         "sharing",
