@@ -14,7 +14,7 @@ from types import CodeType, FunctionType, MethodType, ModuleType
 
 import pytest
 
-from muster_pytest import environment, state
+from muster_pytest import environment, late_imports, singletons, state
 from muster_pytest.state import CONTAINERS
 
 ENDS = ("pytest_sessionfinish", "pytest_terminal_summary", "pytest_unconfigure")
@@ -41,13 +41,13 @@ def reason(session: pytest.Session) -> str:
         own = own_hooks(plugin, ENDS)
         end = unwrap(getattr(plugin, own[0])) if own else None
         if end is not None:
-            name = Functions(plugin, end.__globals__).gathered(session)
+            name = Functions(plugin, end).gathered(session)
             if name:
                 return f"{own[0]} in {os.path.basename(end.__code__.co_filename)} uses {name}, which is filled while tests run"
     muster = session.config.pluginmanager.get_plugin("muster")
     for end in map(unwrap, filter(is_own, muster.watch.exits if muster is not None else ())):
         if end is not None and (file := os.path.basename(end.__code__.co_filename)) == "conftest.py":
-            functions = Functions(None, end.__globals__)
+            functions = Functions(None, end)
             functions.functions[AT_EXIT] = end.__code__
             if name := functions.gathered(session):
                 return f"an exit handler in {file} uses {name}, which is filled while tests run"
@@ -136,9 +136,9 @@ def changed_in(code: CodeType) -> Iterator[str]:
 class Functions:
     """Those of the suite beside one of its ends, and what they mention."""
 
-    def __init__(self, plugin: object, space: dict[str, object]) -> None:
-        self.plugin = plugin
-        self.space = space
+    def __init__(self, plugin: object, end: FunctionType) -> None:
+        self.plugin, self.end = plugin, end
+        self.space = space = end.__globals__
         self.functions: dict[str, CodeType] = {}
         methods = {} if isinstance(plugin, ModuleType) else vars(type(plugin))
         for name, value in {**space, **methods}.items():
@@ -170,8 +170,9 @@ class Functions:
         stored = {name for function in during for name in stored_in(self.functions[function])}
         noted = {name for function in self.reached(REPLAYED) for name in names_in(self.functions[function])}
         mentioned = {name for function in at_end for name in read_in(self.functions[function])}
+        imported = {name: value for function in at_end for name, value in late_imports.values_in(self.functions[function], self.end)}
         for name in sorted(mentioned):
-            value = self.value(name, session)
+            value = imported[name] if name in imported else self.value(name, session)
             if name in changed and (issubclass(type(value), (int, str, *CONTAINERS)) or type(self.space.get(name)) is pytest.StashKey):
                 return name
             if name in stored and value is None:
@@ -181,7 +182,8 @@ class Functions:
                 return name
             if name not in noted and name not in self.functions and (inner := blank_behind(value, mentioned)):
                 return inner
-        return self.kept_with_tests(during, mentioned)
+        missing = {name for name in mentioned if not any(hasattr(type(at), name) or name in vars(at) for at in (session, session.config))}
+        return self.kept_with_tests(during, mentioned) or min(given_to_session(session, missing), default="")
 
     def kept_with_tests(self, during: set[str], mentioned: set[str]) -> str:
         """The attribute that hooks give to each test, and that an end reads from the session's tests."""
@@ -213,17 +215,50 @@ class Functions:
 
 def blank_behind(value: object, mentioned: set[str]) -> str:
     """The name of a blank object that an end reaches through a class, another module or an imported function of the suite."""
+    if gives_blank(value):
+        return f"{getattr(value, '__name__', 'a function')}()"
     if type(value) is FunctionType and is_own(value):
         spaces = [(value.__globals__, set(value.__code__.co_names))]
     elif type(value) is type and state.is_own_module(sys.modules.get(value.__module__)):
         spaces = [(dict(vars(value)), mentioned)]
     elif state.is_own_module(value):
+        if getter := min((name for name in mentioned if gives_blank(vars(value).get(name))), default=""):
+            return f"{getter}()"
         functions = (vars(value).get(name) for name in mentioned)
         called = [function for function in functions if type(function) is FunctionType and is_own(function)]
         spaces = [(vars(value), mentioned), *((function.__globals__, set(function.__code__.co_names)) for function in called)]
     else:
         return ""
     return next((name for space, names in spaces for name in sorted(names) if state.is_blank(space.get(name))), "")
+
+
+def gives_blank(value: object) -> bool:
+    """Whether a function of the suite gives every caller the same object, which begins with an empty container."""
+    is_cached = singletons.is_cached(value)
+    getter = unwrap(vars(value).get("__wrapped__") if is_cached else value)
+    if getter is None or not is_own(getter) or not (is_cached or singletons.returns_global(getter.__code__)):
+        return False
+    classes = [kind for kind in map(getter.__globals__.get, getter.__code__.co_names) if type(kind) is type]
+    makers = [maker for kind in classes if (maker := unwrap(vars(kind).get("__init__"))) and is_own(maker)]
+    return any(stores_empty(maker.__code__) for maker in makers)
+
+
+def stores_empty(code: CodeType) -> bool:
+    """Whether code has a statement like `self.rows = []`."""
+    steps = [*dis.get_instructions(code)]
+    built = (at for at, step in enumerate(steps) if step.opname in ("BUILD_LIST", "BUILD_MAP") and step.arg == 0)
+    return any(step.opname == "STORE_ATTR" for at in built for step in steps[at + 2 : at + 3])
+
+
+def given_to_session(session: pytest.Session, names: set[str]) -> Iterator[str]:
+    """Those of these attributes that a fixture or hook of any `conftest.py` gives to the session or its configuration."""
+    modules = (plugin for plugin in session.config.pluginmanager.get_plugins() if state.is_own_module(plugin))
+    functions = (unwrap(value) for module in modules for name, value in vars(module).items() if name not in (*ENDS, *REPLAYED))
+    for code in (function.__code__ for function in functions if function is not None and is_own(function)):
+        if not names.isdisjoint(code.co_names) and not code.co_name.startswith(BEFORE):
+            steps = [*dis.get_instructions(code)]
+            stores = ((steps[at - 1].argval, step.argval) for at, step in enumerate(steps) if step.opname == "STORE_ATTR")
+            yield from (name for owner, name in stores if name in names and owner in ("config", "pytestconfig", "session"))
 
 
 def of_pytest(owner: object, name: str) -> bool:

@@ -9,7 +9,8 @@ from itertools import accumulate
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from types import FunctionType
+    from collections.abc import Iterator
+    from types import CodeType, FunctionType
 
 IMPORT = dis.opmap["IMPORT_NAME"]
 LAZY = getattr(types, "LazyImportType", None)
@@ -68,3 +69,13 @@ def resolved(name: str, value: object) -> object:
     owner = sys.modules.get(module)
     found = vars(owner).get(member) if type(owner) is types.ModuleType else None
     return sys.modules.get(target) if found is None or type(found) is LAZY else found
+
+
+def values_in(code: CodeType, beside: FunctionType) -> Iterator[tuple[str, object]]:
+    """What code imports, by the last part of each name. `beside` is a function of its module."""
+    for root, *names in paths_of([*dis.get_instructions(code)]).values() if IMPORT in code.co_code[::2] else ():
+        value = root_of(beside, root)
+        for name in names:
+            value = vars(value).get(name) if type(value) is types.ModuleType else None
+        if value is not None:
+            yield (names[-1] if names else str(root)), value

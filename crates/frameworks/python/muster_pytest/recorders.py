@@ -50,7 +50,7 @@ def only_records(hook: HookImpl, name: str) -> bool:
     function = gathering.unwrap(hook.function)
     if function is None or not gathering.is_own(function) or hook.hookwrapper or getattr(hook, "wrapper", False):
         return False
-    functions = gathering.Functions(hook.plugin, function.__globals__)
+    functions = gathering.Functions(hook.plugin, function)
     own = [functions.functions[each] for each in functions.reached([name])]
     others = [functions.functions[each] for each in functions.during_tests()]
     used, used_by_others = ({word for code in codes for word in gathering.names_in(code)} for codes in (own, others))
@@ -68,7 +68,7 @@ def records_new_reports(hook: HookImpl) -> bool:
     function = gathering.unwrap(hook.function)
     if function is None or not gathering.is_own(function) or not (hook.hookwrapper or getattr(hook, "wrapper", False)):
         return False
-    functions = gathering.Functions(hook.plugin, function.__globals__)
+    functions = gathering.Functions(hook.plugin, function)
     codes = [functions.functions[each] for each in functions.reached([function.__name__])]
     used = {word for code in codes for word in gathering.names_in(code)}
     return bool(used & RECORDING) and used.isdisjoint(LEAVING) and not any(any(gathering.changed_in(code)) for code in codes)

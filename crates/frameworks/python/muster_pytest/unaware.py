@@ -40,7 +40,7 @@ def reason(session: pytest.Session) -> str:
         if offered := options_of(config, package):
             name = next((word for word in given(config) if word in offered and not word.startswith(SWITCHING_OFF)), "")
         else:
-            name = package if gathering.Functions(plugin, end.__globals__).gathered(session) else ""
+            name = package if gathering.Functions(plugin, end).gathered(session) else ""
         if name:
             return f"{name} sums up what one process has seen. If it works with pytest-xdist, add -- -n auto"
     return ""

@@ -97,7 +97,7 @@ def reads_stats(config: pytest.Config) -> bool:
     for hook in (hook for name in gathering.ENDS for hook in getattr(config.hook, name).get_hookimpls()):
         end = gathering.unwrap(hook.function)
         if end is not None and not str(end.__module__).startswith((*journal.INCURIOUS, "_hypothesis")):
-            functions = gathering.Functions(hook.plugin, end.__globals__)
+            functions = gathering.Functions(hook.plugin, end)
             codes = [end.__code__, *map(functions.functions.__getitem__, functions.reached([end.__name__]))]
             if any("stats" in gathering.names_in(code) for code in codes):
                 return True

@@ -45,6 +45,30 @@ def reason(suite, monkeypatch):
 
 OPTION = "def pytest_addoption(parser): parser.addoption('--update-menus', action='store_true')\n"
 TEST = "def test_0(): pass\n"
+ROUTES = """
+import functools
+BASE, VISITED, _log = "/", set(), None
+def show(): print(VISITED)
+class Log:
+    def __init__(self): self.rows = []
+class Settings:
+    def __init__(self): self.hosts = ["a"]
+@functools.lru_cache
+def get_log(): return Log()
+@functools.lru_cache
+def get_settings(): return Settings()
+def only_log():
+    global _log
+    if _log is None: _log = Log()
+    return _log
+"""
+# The files beside a `conftest.py` with last hooks.
+BESIDE = {
+    "routes": ROUTES,
+    "test_a": "import routes\n" + TEST,
+    "sub/conftest.py": "import pytest\n@pytest.fixture\ndef rows(request, user): request.config.rows, user.name = [], ''\n",
+    "sub/test_b.py": TEST,
+}
 
 
 def test_a_plain_suite_needs_no_single_process(reason):
@@ -177,6 +201,14 @@ def test_a_variable_that_writes_expected_results(reason, monkeypatch, name, valu
         "import routes\ndef pytest_sessionfinish(): print(routes.VISITED)\n",
         "import routes\ndef pytest_sessionfinish(): routes.show()\n",
         "from routes import show\ndef pytest_sessionfinish(): show()\n",
+        # Imported by the hook itself.
+        "def pytest_sessionfinish():\n    from routes import VISITED as seen\n    print(seen)\n",
+        "def pytest_sessionfinish():\n    import routes\n    routes.show()\n",
+        # In an object that is made when a test first asks for it.
+        "from routes import get_log\ndef pytest_sessionfinish(): print(get_log())\n",
+        "import routes\ndef pytest_sessionfinish(): print(routes.only_log())\n",
+        # Made by the fixture of another file.
+        "def pytest_sessionfinish(session): print(getattr(session.config, 'rows', []))\n",
         # With a first value from the class.
         """
         class Count:
@@ -231,7 +263,7 @@ def test_a_variable_that_writes_expected_results(reason, monkeypatch, name, valu
     ],
 )
 def test_what_hooks_gather_and_use_at_the_end(reason, text):
-    found = reason(conftest=text, test_a=TEST, routes="VISITED = set()\ndef show(): print(VISITED)\n")
+    found = reason(conftest=text, **BESIDE)
     assert "while tests run" in found or "when the last test is over" in found
 
 
@@ -274,6 +306,8 @@ def test_what_hooks_gather_and_use_at_the_end(reason, text):
         """,
         # Settings are not filled by tests.
         "import routes\nPATHS = ['a']\ndef pytest_unconfigure(): print(PATHS, routes.BASE)\n",
+        "def pytest_unconfigure():\n    from routes import BASE, get_settings\n    print(BASE, get_settings())\n",
+        "def pytest_unconfigure(config): print(config.rootpath.name)\n",
         # Each worker cleans up its own.
         """
         STARTED = []
@@ -296,7 +330,7 @@ def test_what_hooks_gather_and_use_at_the_end(reason, text):
     ],
 )
 def test_what_works_in_several_processes_is_not_named(reason, text):
-    assert reason(conftest=text, test_a=TEST, routes="BASE = '/'\nVISITED = set()\n") == ""
+    assert reason(conftest=text, **BESIDE) == ""
 
 
 @pytest.mark.parametrize(
@@ -305,11 +339,27 @@ def test_what_works_in_several_processes_is_not_named(reason, text):
         "threading.enumerate()[1:]",
         "multiprocessing.active_children()",
         "'wave' in sys.modules",
+        "resource.getrusage(0).ru_maxrss > 9",
     ],
 )
 def test_an_end_that_judges_its_process(reason, found):
     conftest = f"import multiprocessing, sys, threading\ndef pytest_sessionfinish(session):\n    if {found}: session.exitstatus = 1\n"
     assert "may fail the run" in reason(conftest=conftest, test_a=TEST)
+
+
+@pytest.mark.parametrize(
+    ("code", "judges"),
+    [
+        ("def pytest_sessionfinish(): threading.active_count() > 1 and pytest.exit('leak', 1)", True),
+        ("def pytest_sessionfinish(): assert threading.active_count() == 1", True),
+        ("@pytest.fixture(scope='session', autouse=True)\ndef leaks():\n    yield\n    assert threading.active_count() == 1", True),
+        ("@pytest.fixture(scope='session', autouse=True)\ndef leaks():\n    assert threading.active_count() == 1\n    yield", False),
+        ("@pytest.fixture(autouse=True)\ndef leaks():\n    yield\n    assert threading.active_count() == 1", False),
+        ("@pytest.fixture(scope='session', autouse=True)\ndef server(t):\n    yield\n    assert t.getbasetemp()", False),
+    ],
+)
+def test_other_ways_to_judge_a_process(reason, code, judges):
+    assert ("may fail the run" in reason(conftest=f"import pytest, threading\n{code}\n", test_a=TEST)) == judges
 
 
 @pytest.mark.parametrize(("flags", "rewrites"), [({"create", "report"}, True), ({"report"}, False)])
