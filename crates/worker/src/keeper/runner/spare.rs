@@ -49,7 +49,8 @@ impl Keeper {
         let runner = self.slots[slot].runner.as_ref();
         let Some(runner) = runner.filter(|runner| self.would_leave_order(runner, next, now)) else { return false };
         match runner.can_wait {
-            _ if !runner.wants => true,
+            // A `want` that has crossed its answer is followed by another one.
+            _ if !runner.wants || (runner.catch_up.said.is_none() && !runner.is_idle()) => true,
             CanWait::No => false,
             CanWait::Perhaps => {
                 let held = runner.current.front().filter(|_| runner.holds_since_ms.is_some());
