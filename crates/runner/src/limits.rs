@@ -8,7 +8,7 @@ use muster_frameworks::limits::ADAPTER_BATCH_ITEMS_MAX;
 pub(crate) const BATCH_ITEMS_MAX: u32 = 65_536;
 /// Number of bytes that are read at a time.
 pub(crate) const READ_BYTES: usize = 64 << 10;
-/// Size of a pipe that keeps writes separate.
+/// Size of a pipe to which test programs print.
 pub(crate) const WRITES_PIPE_BYTES: usize = 1 << 20;
 /// Pause after a program has printed a little, so that more is copied at once.
 pub(crate) const RELAY_PAUSE: Duration = Duration::from_micros(100);
