@@ -343,6 +343,18 @@ fn go_programs_are_sent_with_files() {
     run("run --run-id c -- ./store -coverprofile=c.log").exits(0).says("updated 1 file from the workers: c.log");
     assert!(rig.sandbox.read("project/c.log").starts_with("mode: set\nexample.org/sent/store/store.go:3."));
     run("attach c").exits(0);
+    run("run --run-id c -- ./store -coverprofile=c.log").exits(0).says("3 selected = 3 passed");
+    assert!(rig.sandbox.read("project/c.log").contains("store.go:3."), "the same id keeps the profile");
+    let of_git = |revision: &str| run(&format!("run --workspace git:{}@{revision}", rig.project().display()));
+    let commit = |tag| [&["add", "."][..], &["commit", "-qm", tag], &["tag", tag]].map(|words| rig.git(words));
+    commit("old");
+    rig.write("store/new.txt", "");
+    of_git("old").exits(2).says("needs a clean checkout").says("store/new.txt is not committed");
+    commit("new");
+    of_git("old").exits(2).says("needs a clean checkout").says("HEAD is ");
+    of_git("new --run-id g").exits(0).says("4 selected = 4 passed");
+    rig.write("report.xml", "");
+    of_git("new --run-id g").exits(0).says("4 selected = 4 passed");
     if go_has_artifacts() {
         let test = "func TestShot(t *testing.T) { os.WriteFile(t.ArtifactDir()+\"/shot\", nil, 0o666) }";
         rig.write("shots/a_test.go", &format!("package a\nimport (\"os\"; \"testing\")\n{test}\n"));

@@ -87,7 +87,8 @@ fn make(names: &mut Names, listing: &Listing) -> Result<Vec<TaskSpec>, TooLarge>
         let program = listing.programs.get(test.program).map_or("", |program| program.name.as_str());
         let item = format!("{program} {}", test.name);
         let name = names.make(&bounded(printable(item.as_bytes())), number);
-        let priority = if listing.in_order.is_some() { priority(2 * test.program + 1) } else { 0 };
+        let wholes_before = |before: &Vec<usize>| before.partition_point(|programs| *programs <= test.program);
+        let priority = listing.in_order.as_ref().map_or(0, |before| priority(test.program + wholes_before(before)));
         let task = TaskSpec { name, item, group: test.group, priority, ..TaskSpec::default() };
         tasks.push(checked(task)?);
     }
@@ -95,7 +96,7 @@ fn make(names: &mut Names, listing: &Listing) -> Result<Vec<TaskSpec>, TooLarge>
         let number = tasks.len() + 1;
         let name = names.make(&bounded(printable(whole.name.as_bytes())), number);
         let before = listing.in_order.as_ref().and_then(|before| before.get(at));
-        let priority = before.map_or(0, |before| priority(2 * before));
+        let priority = before.map_or(0, |before| priority(before + at));
         tasks.push(checked(TaskSpec { name, command: Some(whole.command.clone()), priority, ..TaskSpec::default() })?);
     }
     Ok(tasks)
@@ -190,13 +191,14 @@ mod tests {
         let listing = Listing {
             programs: vec![program("a"), program("b")],
             tests: vec![test(0), test(1)],
-            wholes: vec![whole("c"), whole("d")],
-            in_order: Some(vec![1, 2]),
+            wholes: ["c", "d", "e", "f"].map(whole).into(),
+            in_order: Some(vec![1, 1, 2, 2]),
             ..Listing::default()
         };
         let mut tasks = tasks(&listing).expect("small");
         tasks.sort_by_key(|task| std::cmp::Reverse(task.priority));
-        assert_eq!(tasks.iter().map(|task| task.name.as_str()).collect::<Vec<_>>(), ["a x", "c", "b x", "d"]);
+        assert_eq!(tasks.iter().map(|task| task.name.as_str()).collect::<Vec<_>>(), ["a x", "c", "d", "b x", "e", "f"]);
+        assert!(tasks.is_sorted_by(|one, next| one.priority > next.priority), "history would decide a tie");
     }
 
     #[test]

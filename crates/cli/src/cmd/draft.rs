@@ -104,6 +104,17 @@ impl<'a> Draft<'a> {
         self.plan.as_ref().is_some_and(Plan::copies)
     }
 
+    /// See [`Plan::build_here`]. An existing run keeps its files, so those here are not checked.
+    pub(super) async fn build_here(&mut self) -> Result<(), Failure> {
+        let held = self.existing_options().map(|held| Plan::again(held, &self.context.place));
+        let Some(plan) = self.plan.as_mut().filter(|plan| plan.copies() && !plan.sends()) else { return Ok(()) };
+        match held {
+            Some(held) => *plan = held,
+            None => plan.build_here().await?,
+        }
+        Ok(())
+    }
+
     /// Makes the project's files and the `extra` ones available to workers, unless that is done.
     pub(super) async fn send_files(&mut self, extra: Extra) -> Result<(), Failure> {
         let following = self.follow.as_ref().map(|follow| &*follow.session);

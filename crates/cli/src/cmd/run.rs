@@ -86,7 +86,8 @@ fn asked(context: &Context, args: &mut RunArgs) -> Result<Option<programs::Invoc
         };
         return Err(Failure::usage(why));
     };
-    let mut asked = programs::Invocation { framework, path, isolate, split, words };
+    let has_default_slots = context.place.cluster.is_none() && args.hosting.slots.is_none();
+    let mut asked = programs::Invocation { framework, path, isolate, split, words, has_default_slots };
     // The run would be green although tests were skipped after the failure.
     if let Some(cause) = excuse(args, &context.place)?
         && asked.drop_fail_fast()

@@ -1,6 +1,7 @@
 //! Sends the files of a project to the workers of a cluster. Lists and reads the files, and sends those that the
 //! cluster does not have yet.
 
+mod checkout;
 mod git;
 mod ignored;
 mod list;
@@ -90,6 +91,21 @@ impl Plan {
     /// Returns true if tests run in a copy of the project, which is deleted afterwards.
     pub(crate) fn copies(&self) -> bool {
         matches!(self.how, How::Snapshot | How::Git { .. })
+    }
+
+    /// Prepares for tests that are built on this machine. A revision must be checked out here, and is then sent together
+    /// with the programs.
+    ///
+    /// # Errors
+    /// Fails with exit code 2 if the files here are others, and with 5 if the revision cannot be found.
+    pub(crate) async fn build_here(&mut self) -> Result<(), Failure> {
+        let How::Git { url, revision } = self.how.clone() else { return Ok(()) };
+        let root = self.root.clone();
+        let checked =
+            tokio::task::spawn_blocking(move || checkout::refuse_another(&root, &git::commit(&url, &revision)?));
+        checked.await.map_err(|error| Failure::collect(format!("cannot run git: {error}")))??;
+        self.how = How::Snapshot;
+        Ok(())
     }
 
     /// Sends the files that the cluster does not have yet, including the `extra` files. Stores their location in the

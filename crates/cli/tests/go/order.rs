@@ -27,9 +27,11 @@ func {name}(t *testing.T) {{ time.Sleep({ms} * time.Millisecond) }}
     Some(module)
 }
 
+/// Without `-p 1` in the line, `GOMAXPROCS` stands for it.
 fn order(module: &Module, line: &str) -> String {
     module.sandbox.write("log", "");
     let mut command = module.sandbox.muster(line.split_whitespace());
+    command.envs((!line.contains("-p 1")).then_some(("GOMAXPROCS", "1")));
     module.environment(command.current_dir(module.sandbox.path("project")));
     module.sandbox.start_command("run", command).wait().exits(0);
     module.sandbox.read("log")
@@ -38,7 +40,7 @@ fn order(module: &Module, line: &str) -> String {
 #[test]
 fn history_does_not_change_the_order() {
     let Some(module) = module() else { return };
-    for options in ["-- -p 1", "-- -p 1", "-- -p 1 -run TestA", "--run-id r -- -p 1 -cover -run TestA"] {
+    for options in ["-- -p 1", "-- -p 1", "", "-- -p 1 -run TestA", "--run-id r -- -p 1 -cover -run TestA"] {
         assert_eq!(order(&module, &format!("run {options}")), "abcde", "{options}");
     }
     assert_eq!(order(&module, "run --run-id r -- -p 1 -cover -run TestA"), "");

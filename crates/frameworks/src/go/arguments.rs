@@ -145,11 +145,6 @@ pub(super) fn with_joined_values(args: Vec<String>) -> Vec<String> {
 }
 
 impl Arguments {
-    /// Returns true if Go tests one package after another, so that a package may rely on earlier ones.
-    pub fn is_serial(&self) -> bool {
-        self.at_once == Some(1)
-    }
-
     /// Reads the arguments after `--`.
     ///
     /// # Errors

@@ -72,7 +72,7 @@ pub fn collect(
     };
     let (built, taken) = thread::scope(|scope| {
         let processors = || thread::available_parallelism().map_or(1, usize::from);
-        let takers = if request.arguments.is_serial() { 1 } else { processors() };
+        let takers = if request.is_serial { 1 } else { processors() };
         let takers: Vec<_> = (0..takers).map(|_| scope.spawn(take)).collect();
         let built = build::run(command, request.stop, tell);
         over.store(true, Ordering::Release);
@@ -279,6 +279,7 @@ mod tests {
             capture: (Path::new("/m"), "capture-go"),
             arguments,
             isolate: false,
+            is_serial: false,
             goes_on: false,
             stop,
         }

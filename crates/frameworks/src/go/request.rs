@@ -25,6 +25,8 @@ pub struct Request<'a> {
     pub arguments: &'a Arguments,
     /// True if each test runs in a process of its own.
     pub isolate: bool,
+    /// True if the packages must be listed in Go's order.
+    pub is_serial: bool,
     /// True if an earlier run continues and keeps its results.
     pub goes_on: bool,
     /// Stops Go early.

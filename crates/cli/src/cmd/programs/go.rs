@@ -66,6 +66,7 @@ pub(super) fn begin(
         dir: dir.clone(),
         arguments,
         isolate: asked.isolate,
+        is_serial: asked.is_serial(),
         goes_on: held.is_some(),
         at_once: at_once_on_cluster(place, asked),
         stop: stop.clone(),
@@ -81,6 +82,14 @@ pub(super) fn begin(
 /// `told` if that is smaller.
 pub(super) fn slots(words: &[OsString], told: Option<u32>) -> Option<u32> {
     Arguments::read(words).ok().and_then(|arguments| arguments.at_once).into_iter().chain(told).min()
+}
+
+/// Returns true if Go would test one package at a time. Without `-p`, that depends on `GOMAXPROCS` or on this machine,
+/// which count only with `has_default_slots`.
+pub(super) fn is_serial(words: &[OsString], has_default_slots: bool) -> bool {
+    let variable = || std::env::var("GOMAXPROCS").ok()?.parse().ok().filter(|count| *count > 0);
+    let processors = || u32::try_from(std::thread::available_parallelism().ok()?.get()).ok();
+    slots(words, None).or_else(|| has_default_slots.then(|| variable().or_else(processors))?) == Some(1)
 }
 
 /// Returns the value of `-p` for a run on a cluster. There, groups must keep this limit, because the workers have their
@@ -132,6 +141,7 @@ struct Go {
     dir: PathBuf,
     arguments: Arguments,
     isolate: bool,
+    is_serial: bool,
     goes_on: bool,
     at_once: Option<u32>,
     stop: Stop,
@@ -173,6 +183,7 @@ impl Go {
             capture: (&program, CAPTURE_GO),
             arguments: &self.arguments,
             isolate: self.isolate,
+            is_serial: self.is_serial,
             goes_on: self.goes_on,
             stop: &self.stop,
         };
@@ -186,7 +197,7 @@ impl Go {
                     for task in &mut made {
                         // The test that stands for a whole package has no name.
                         task.name.truncate(task.name.trim_end().len());
-                        if self.arguments.is_serial() {
+                        if self.is_serial {
                             task.priority = priority(place);
                         }
                     }

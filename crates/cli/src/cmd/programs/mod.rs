@@ -48,6 +48,8 @@ pub(super) struct Invocation {
     pub(super) split: bool,
     /// Words after `--`. For Go they include the packages, and for an adapter also the words before `--`.
     pub(super) words: Vec<OsString>,
+    /// Whether the user has not chosen the slots of a local run. This is not stored.
+    pub(super) has_default_slots: bool,
 }
 
 impl Invocation {
@@ -98,7 +100,14 @@ impl Invocation {
         let framework = String::from_utf8_lossy(&head[0]).into_owned();
         let path = (!head[2].is_empty()).then(|| PathBuf::from(word(&head[2])));
         let (isolate, split) = (head[1] == "process", head[1] == "split");
-        Some(Self { framework, path, isolate, split, words: words.iter().map(word).collect() })
+        Some(Self {
+            framework,
+            path,
+            isolate,
+            split,
+            words: words.iter().map(word).collect(),
+            has_default_slots: false,
+        })
     }
 
     /// Returns the number of tasks to run at once, from `told` and from the words for the framework.
@@ -120,15 +129,21 @@ impl Invocation {
         }
     }
 
-    fn is_serial_go(&self) -> bool {
-        self.framework == Framework::Go.name() && Arguments::read(&self.words).is_ok_and(|read| read.is_serial())
+    /// Returns true if the plain tool runs one program after another, so that a program may rely on earlier ones.
+    fn is_serial(&self) -> bool {
+        match Framework::named(&self.framework) {
+            Some(Framework::Cargo) => !self.isolate && !self.split,
+            Some(Framework::Go) => go::is_serial(&self.words, self.has_default_slots),
+            _ => false,
+        }
     }
 
-    /// Gives tasks the priority that a run holds, if it stands for the order of Go's packages. An older muster has set
-    /// none, and a package that did not build has moved the others.
+    /// Gives tasks the priority that a run holds, if it only stands for their order. An older muster has numbered them
+    /// in another way, and a package that did not build has moved the others.
     pub(super) fn keep_places(&self, tasks: &mut [TaskSpec], held: &[TaskSpec]) {
-        if self.is_serial_go() {
-            tasks.iter_mut().zip(held).for_each(|(task, held)| task.priority = held.priority);
+        if self.is_serial() || self.framework == Framework::Go.name() {
+            let places = tasks.iter_mut().zip(held).filter(|(task, held)| task.priority.max(held.priority) <= 0);
+            places.for_each(|(task, held)| task.priority = held.priority);
         }
     }
 
@@ -218,8 +233,13 @@ async fn select_all(
 ///
 /// # Errors
 /// Same as for [`select`].
-async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Invocation) -> Result<Selected, Failure> {
-    let mut selected = select_all(place, cwd, asked, None).await?;
+async fn select_to_send(
+    place: &ProjectDir,
+    cwd: &Path,
+    asked: Invocation,
+    held: Option<&RunSummary>,
+) -> Result<Selected, Failure> {
+    let mut selected = select_all(place, cwd, asked, held).await?;
     let Some(runner) = &mut selected.runner else { return Ok(selected) };
     let commands = || selected.tasks.iter().filter_map(|task| task.command.as_ref());
     let env = runner.programs.iter().flat_map(|program| &program.env);
@@ -242,12 +262,8 @@ async fn select_to_send(place: &ProjectDir, cwd: &Path, asked: Invocation) -> Re
 }
 
 fn runner(asked: &Invocation, programs: Vec<TestProgram>) -> RunnerSpec {
-    // `cargo test` runs one program at a time, but `go test` runs packages in parallel. With `-p 1`, a package that is one
-    // task must not be overtaken, and tests that run again alone after a crash must not take several slots.
-    let is_whole_cargo = asked.framework == Framework::Cargo.name() && !asked.isolate && !asked.split;
-    let one_at_a_time = is_whole_cargo || asked.is_serial_go();
     let (plugin, argv) = (BATCH_PLUGIN.to_owned(), asked.to_argv());
-    RunnerSpec { plugin, argv, programs, one_at_a_time, ..RunnerSpec::default() }
+    RunnerSpec { plugin, argv, programs, one_at_a_time: asked.is_serial(), ..RunnerSpec::default() }
 }
 
 fn nothing_in(asked: &Invocation) -> Failure {
@@ -312,6 +328,9 @@ pub(super) fn still_there(tasks: Vec<TaskSpec>, now: Vec<TaskSpec>) -> (Vec<Task
 /// # Errors
 /// Same as for [`select`].
 pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result<Selected, Failure> {
+    if Framework::named(&asked.framework).is_some() {
+        draft.build_here().await?;
+    }
     let (place, cwd) = (&draft.context.place, PathBuf::from(std::ffi::OsStr::from_bytes(&draft.options().cwd)));
     let rewrites = rewriting::asked_by(&asked, &draft.options().env).filter(|_| draft.copies_files());
     let profile = asked.profile(&cwd).filter(|_| place.cluster.is_some());
@@ -325,12 +344,12 @@ pub(super) async fn list_for(draft: &mut Draft<'_>, asked: Invocation) -> Result
     if matches!(draft.goal, Goal::Run { named: false, .. }) {
         draft.connect();
     }
+    let held = if let Goal::Run { existing, .. } = &draft.goal { existing.as_deref() } else { None };
     let mut selected = match &draft.goal {
-        // The comparison with the existing run needs the complete list.
-        Goal::Run { existing: Some(run), .. } => select_all(place, &cwd, asked, Some(run)).await?,
-        _ if draft.sends_files() => select_to_send(place, &cwd, asked).await?,
-        Goal::Run { .. } => select(place, &cwd, asked, None).await?,
-        Goal::Rerun { .. } => select_all(place, &cwd, asked, None).await?,
+        _ if draft.sends_files() => select_to_send(place, &cwd, asked, held).await?,
+        Goal::Run { existing: None, .. } => select(place, &cwd, asked, None).await?,
+        // The comparison with an earlier run needs the complete list.
+        _ => select_all(place, &cwd, asked, held).await?,
     };
     if place.cluster.is_none() {
         selected.tasks.iter_mut().filter_map(|task| task.command.as_mut()).for_each(rustup::skip_proxy);
@@ -364,6 +383,7 @@ mod tests {
             isolate: true,
             split: false,
             words: vec!["--lib".into(), "--".into()],
+            has_default_slots: false,
         };
         let spec = RunnerSpec { plugin: BATCH_PLUGIN.into(), argv: asked.to_argv(), ..RunnerSpec::default() };
         assert_eq!(Invocation::of(&spec), Some(asked.clone()));
