@@ -92,7 +92,7 @@ fn process_with_an_open_socket_is_no_spare() {
 #[test]
 fn spare_waits_for_the_group_of_a_failure() {
     let b = file("b", "test_a") + "def test_fails(): assert False\ndef test_slow(): time.sleep(0.6)\n";
-    let Some((suite, done)) = run_after("pass", &[("test_b.py", &b)]) else { return };
+    let Some((suite, done)) = run_after("wait_for('test_slow')", &[("test_b.py", &b)]) else { return };
     done.exits(1).says("21 selected = 20 passed + 1 failed");
     assert_eq!(processes(&suite, "test_a").len(), 1);
 }
