@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Tests the pytest plugin with the oldest and the newest Python, and with PyPy. They come from conda-forge, with micromamba.
+# Tests the pytest plugin with the oldest and the newest Python, with PyPy, and with old plugins.
+# The interpreters come from conda-forge, with micromamba.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 homes=$(realpath -m "${CARGO_TARGET_DIR:-target}/test-interpreters")
@@ -22,3 +23,11 @@ for package in python=3.9 python=3.15; do
         test_generated.py test_recall.py::test_slow_import_keeps_the_process -k 'not twisted'
 done
 with pypy test_repairs.py test_leaks_through_objects.py -k 'repairs or settings or copied'
+
+# Lock files keep such versions for years.
+old=$homes/old-plugins
+[ -x "$old/bin/pip" ] || "$homes/python-3.9/bin/python" -m venv "$old"
+"$old/bin/python" -m pip --quiet --disable-pip-version-check install pytest==7.4.4 pytest-xdist==3.3.1 pytest-cov==4.1.0 \
+    coverage==6.5.0 allure-pytest==2.9.45
+"$old/bin/python" -m pytest -q -p no:cacheprovider -p xdist -n 2 test_plugins.py test_reporters.py test_bundle.py \
+    -k 'coverage or measurement or allure'

@@ -105,7 +105,7 @@ run: tests may have changed either.
     warm_up.py      ... which may have to fill a slow cache again
     added.py        tests that plugins add while others run
     again.py        tests that plugins run again
-    artifacts.py    the screenshots of other runners, and of tests that have moved
+    artifacts.py    files of other runners, such as screenshots, and those of tests that have moved
     elsewhere.py    tests whose fixture only another runner can have
     ports.py        tests that take turns with a port
     peers.py        ... and servers that several runners use

@@ -1,4 +1,4 @@
-"""Keeps the screenshots of a run as pytest would have left them."""
+"""Keeps the screenshots and Allure's results of a run as pytest would have left them."""
 
 from __future__ import annotations
 
@@ -30,6 +30,12 @@ def cleaning_once(fixture: Any, directory: str) -> Iterator[None]:
         yield
     finally:
         vars(shutil)["rmtree"] = original
+
+
+def clean_allure_once(option: Any, role: str, directory: str) -> None:
+    """Each process that loads the suite would delete the results of the earlier ones."""
+    if getattr(option, "clean_alluredir", False) and (directory or role == "report"):
+        option.clean_alluredir = role == "collect" or (role != "report" and is_first("allure", directory))
 
 
 def is_first(name: str, directory: str) -> bool:

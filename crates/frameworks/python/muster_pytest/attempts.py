@@ -16,12 +16,16 @@ if TYPE_CHECKING:
     from pluggy import HookImpl
 
 
+def has_allure(config: pytest.Config) -> bool:
+    return bool(getattr(config.option, "allure_report_dir", None)) and "allure_commons" in sys.modules
+
+
 class Allure:
     """Holds a result back until it is known to count. Allure would show the last attempt, even that of a repeated test."""
 
     def __init__(self, config: pytest.Config) -> None:
         self.held: list[tuple[Callable[[object], object], Any]] | None = None
-        if config.pluginmanager.hasplugin("allure_listener"):
+        if has_allure(config):
             self.allure = sys.modules["allure_commons"]
             for hook in self.allure.plugin_manager.hook.report_result.get_hookimpls():
                 if type(hook.plugin).__name__ == "AllureFileLogger":

@@ -7,7 +7,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import journal, limits, reordered, shape
+from muster_pytest import attempts, journal, limits, reordered, shape
 from muster_pytest.alone import Alone, Failure, failure_in
 from muster_pytest.bottlenecks import Times
 from muster_pytest.gaps import Gaps
@@ -104,7 +104,7 @@ class Checks:
 
     def spared(self, entry: Entry) -> list[pytest.TestReport]:
         """The reports of the test's first failure, if that counts without a check. Allure would lack a test that does not run."""
-        if not self.alone.spares(entry) or self.config.pluginmanager.hasplugin("allure_listener"):
+        if not self.alone.spares(entry) or attempts.has_allure(self.config):
             return []
         return self.repairs.kept(self.sequence.positions[entry["item"]])
 

@@ -39,6 +39,11 @@ OF_FILE = frozenset(("________step_name_", "test_step", "steps_data", "module_re
 OF_MACHINE = frozenset(("xprocess",))
 
 
+def is_of_snapshottest(value: object) -> bool:
+    """It writes new snapshots without being asked, and rewrites one file for each test file."""
+    return str(getattr(value, "__module__", "")).partition(".")[0] == "snapshottest"
+
+
 def sets_attribute_of_pytest(function: FunctionType) -> bool:
     steps = list(dis.get_instructions(function)) if len(function.__code__.co_code) <= SHORT_TEST_BYTES else []
     return any(step.opname == "STORE_ATTR" and steps[at - 1].argval == "pytest" for at, step in enumerate(steps))
@@ -129,6 +134,8 @@ class Coupled:
         if id(owner) not in self.setups:
             setups = filter(None, (gathering.unwrap(getattr(owner, name, None)) for name in SETUPS))
             self.setups[id(owner)] = set().union(*(overwritten_by(setup, item) for setup in setups))
+            if isinstance(owner, type) and any(map(is_of_snapshottest, owner.__mro__)):
+                self.alone.add(file)
         names = self.setups[id(owner)]
         if function is not None:
             if self.uses_variable(function):
@@ -144,6 +151,8 @@ class Coupled:
             self.joined.add(file)
         for name, definitions in info.name2fixturedefs.items():
             fixture = self.of_fixture(definitions[-1], item)
+            if name == "snapshot" and any(is_of_snapshottest(definition.func) for definition in definitions):
+                self.alone.add(file)
             for skipping in fixture.skipping:
                 self.stores.note(skipping, file)
             if fixture.is_checked or fixture.clears or (fixture.is_empty and name in info.argnames):

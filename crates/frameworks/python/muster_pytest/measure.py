@@ -3,6 +3,7 @@
 import os
 import socket
 import tempfile
+from types import SimpleNamespace
 
 
 def plugin_of(config):
@@ -89,4 +90,7 @@ def add(config, data, map_path):
         file.flush()
         theirs, added = coverage.CoverageData(file.name), coverage.CoverageData(own, suffix=os.path.basename(file.name))
         theirs.read()
-        added.update(theirs, map_path=map_path)
+        if coverage.version_info >= (7, 5, 3):
+            added.update(theirs, map_path=map_path)
+        else:
+            added.update(theirs, aliases=SimpleNamespace(map=map_path))

@@ -126,6 +126,7 @@ class Plugin:
             raise
         if self.context.role != "runner":
             self.watch.watch_option(config.option)
+        artifacts.clean_allure_once(config.option, self.context.role, self.context.directory)
         config.pluginmanager.register(again.ServerOff(), "muster_server_off")
         if not options.has_xdist(config):
             config.addinivalue_line("markers", "xdist_group(name): tests of one group run in one worker.")

@@ -14,7 +14,7 @@ import pytest
 from _pytest._code import filter_traceback
 from _pytest.fixtures import FixtureDef
 
-from muster_pytest import limits
+from muster_pytest import attempts, limits
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -120,7 +120,7 @@ class Teardowns:
         runner, repairs = self.runner, self.runner.checks.repairs
         may_be_repaired = runner.checks.is_repaired or (runner.checks.has_failed_before and repairs.found)
         # Allure would lack a test that does not run again.
-        is_off = runner.is_whole or runner.context.independent or runner.config.pluginmanager.hasplugin("allure_listener")
+        is_off = runner.is_whole or runner.context.independent or attempts.has_allure(runner.config)
         return bool(repairs.directory) and not (is_off or may_be_repaired or entry.get("confirms"))
 
     def waiting(self, entry: Entry) -> tuple[list[pytest.TestReport], list[Key]]:

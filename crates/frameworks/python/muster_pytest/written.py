@@ -22,8 +22,8 @@ OTHERS = {
 }
 # For each kind of report, the setting of coverage.py that has its path.
 COVERAGE_PATHS = {"html": "html_dir", "json": "json_output", "lcov": "lcov_output", "xml": "xml_output"}
-# Older versions cannot add data under other paths.
-COVERAGE_MIN = (7, 0)
+# Older versions have another format of data.
+COVERAGE_MIN = (5, 0)
 LAST_FAILED = "cache/lastfailed"
 
 

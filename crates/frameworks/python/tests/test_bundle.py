@@ -7,6 +7,7 @@ import os
 import pathlib
 import pickle
 import zlib
+from types import SimpleNamespace as Space
 
 import pytest
 from keeper import PLUGIN
@@ -67,3 +68,14 @@ def test_output_for_syrupy_has_own_paths_and_names_no_code(bundle, pack):
 )
 def test_paths_of_a_copy_are_mapped(bundle, there, here, path, mapped):
     assert bundle.mapping(there, here)(path) == mapped
+
+
+def test_coverage_of_a_worker_gets_own_paths(bundle, tmp_path, monkeypatch):
+    coverage = pytest.importorskip("coverage")
+    theirs, own = coverage.CoverageData(str(tmp_path / "theirs")), Space(config=Space(data_file=str(tmp_path / "own")))
+    theirs.add_lines({"/copy/a.py": [1, 3]})
+    monkeypatch.setattr(bundle.measure, "plugin_of", lambda _: Space(cov_controller=Space(combining_cov=own)))
+    bundle.measure.add(None, (tmp_path / "theirs").read_bytes(), bundle.mapping("/copy", "/project"))
+    (added,) = (coverage.CoverageData(str(path)) for path in tmp_path.glob("own.*"))
+    added.read()
+    assert sorted(added.lines("/project/a.py")) == [1, 3]

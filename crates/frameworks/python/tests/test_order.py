@@ -167,3 +167,14 @@ def test_files_that_write_the_same_file_are_one_group_unless_marked(suite, keepe
     suite(test_a=writes, test_b="def test_0(): pass\n", test_c=writes, test_d=f"import pytest\n@pytest.mark.xdist_group('d')\n{writes}")
     keeper.load()
     assert list(marks(keeper).values()) == ["order", "", "order", "d"]
+
+
+@pytest.mark.parametrize("test", ["def test_{}(snapshot): pass", "class Test{}(snapshottest.TestCase):\n    def test(self): pass"])
+def test_file_of_snapshottest_stays_in_one_process(suite, keeper, test):
+    """Each process would write the file's new snapshots over those of the others."""
+    plugin = "import pytest, unittest\nclass TestCase(unittest.TestCase): pass\n@pytest.fixture\ndef snapshot(): pass\n"
+    tests = "\n".join(("import snapshottest", test.format(0), test.format(1)))
+    suite(**{"site-packages/snapshottest.py": plugin}, conftest="pytest_plugins = ['snapshottest']", test_a=tests)
+    keeper.load("-o", "pythonpath=site-packages")
+    first, second = (row["mark"] for row in keeper.rows())
+    assert first and first == second

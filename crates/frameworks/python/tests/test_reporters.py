@@ -33,6 +33,17 @@ def test_allure_gets_the_results_that_count(suite, keeper, condition):
     assert sorted((result["name"], result["status"]) for result in results) == [("test_0", "passed"), ("test_1", "failed")]
 
 
+def test_allure_cleans_its_directory_once(suite, keeper):
+    pytest.importorskip("allure_pytest")
+    conftest = "import os\nWORKER = os.environ.get('PYTEST_XDIST_WORKER')\n"
+    folder = suite(conftest=conftest, test_a="def test_0(): pass\ndef test_1(): pass\n", **{"out/old-result.json": "{}"})
+    arguments = ("-p", "allure_pytest", "--alluredir=out", "--clean-alluredir")
+    for slot, name in enumerate(keeper.load(*arguments)):
+        runner = keeper.spawn_runner(slot, 2, *arguments)
+        assert runner.run(name)[0]["outcome"] == "passed" and runner.stop() == 0
+    assert sorted(json.loads(path.read_text()).get("name") for path in folder.glob("out/*-result.json")) == ["test_0", "test_1"]
+
+
 def test_repeated_tests_are_not_in_the_log_file(suite, keeper):
     folder = suite(test_a=TESTS.format(False))
     run_with_check(keeper, "--log-file=tests.log")
