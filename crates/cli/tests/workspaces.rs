@@ -349,12 +349,17 @@ fn go_programs_are_sent_with_files() {
     let commit = |tag| [&["add", "."][..], &["commit", "-qm", tag], &["tag", tag]].map(|words| rig.git(words));
     commit("old");
     rig.write("store/new.txt", "");
-    of_git("old").exits(2).says("needs a clean checkout").says("store/new.txt is not committed");
+    of_git("old").exits(0).says("4 selected = 4 passed");
+    let test = "func TestNew(t *testing.T) { if _, err := os.Stat(\"later.txt\"); err == nil { t.Fail() } }";
+    rig.write("store/new_test.go", &format!("package store\nimport (\"os\"; \"testing\")\n{test}\n"));
+    of_git("old").exits(2).says("needs a clean checkout").says("store/new_test.go is not committed");
     commit("new");
     of_git("old").exits(2).says("needs a clean checkout").says("HEAD is ");
-    of_git("new --run-id g").exits(0).says("4 selected = 4 passed");
-    rig.write("report.xml", "");
-    of_git("new --run-id g").exits(0).says("4 selected = 4 passed");
+    rig.write("store/later.txt", "");
+    of_git("new --run-id g").exits(0).says("5 selected = 5 passed");
+    rig.write("store/new.txt", "changed");
+    of_git("new").exits(2).says("store/new.txt is not committed");
+    of_git("new --run-id g").exits(0).says("5 selected = 5 passed");
     if go_has_artifacts() {
         let test = "func TestShot(t *testing.T) { os.WriteFile(t.ArtifactDir()+\"/shot\", nil, 0o666) }";
         rig.write("shots/a_test.go", &format!("package a\nimport (\"os\"; \"testing\")\n{test}\n"));

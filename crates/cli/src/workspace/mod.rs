@@ -41,6 +41,8 @@ pub(crate) struct Plan {
     /// Muster's own data directory, which is never sent.
     data: PathBuf,
     prepare: prepare::Prepare,
+    /// True if the snapshot stands for a revision, so that it lacks untracked files.
+    is_revision: bool,
 }
 
 impl Plan {
@@ -66,7 +68,7 @@ impl Plan {
                 "--prepare is for files that workers receive: use --cluster and --workspace snapshot",
             ));
         }
-        Ok(Self { how, root: place.root.clone(), data: place.data.root().to_owned(), prepare })
+        Ok(Self { how, root: place.root.clone(), data: place.data.root().to_owned(), prepare, is_revision: false })
     }
 
     /// Repeats the plan of an earlier run, with the files in their current state.
@@ -80,7 +82,7 @@ impl Plan {
             None => How::None,
         };
         let (root, data) = (path(&spec.root), place.data.root().to_owned());
-        Self { how, root, data, prepare: prepare::Prepare::again(spec.prepare.as_ref()) }
+        Self { how, root, data, prepare: prepare::Prepare::again(spec.prepare.as_ref()), is_revision: false }
     }
 
     /// Returns true if files are sent. Everything that is built must then exist before the run begins.
@@ -104,7 +106,7 @@ impl Plan {
         let checked =
             tokio::task::spawn_blocking(move || checkout::refuse_another(&root, &git::commit(&url, &revision)?));
         checked.await.map_err(|error| Failure::collect(format!("cannot run git: {error}")))??;
-        self.how = How::Snapshot;
+        (self.how, self.is_revision) = (How::Snapshot, true);
         Ok(())
     }
 
@@ -167,6 +169,10 @@ impl Plan {
     /// Reads the files to send. Also returns notices about those that are missing. Blocks the thread.
     fn snapshot(&self, extra: &Extra) -> Result<(snapshot::Snapshot, Vec<String>), Failure> {
         let mut listed = list::files(&self.root, &self.data)?;
+        if self.is_revision {
+            let untracked = checkout::untracked(&self.root).map_err(Failure::collect)?;
+            listed.retain(|path| !path.ancestors().any(|path| untracked.contains(path)));
+        }
         let mut notices = ignored::add_included(&self.root, &mut listed)?;
         // A preparation makes such files itself, for its own machine.
         if !self.prepare.has_command() {
