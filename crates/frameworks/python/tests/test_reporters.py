@@ -38,7 +38,9 @@ def test_allure_cleans_its_directory_once(suite, keeper):
     conftest = "import os\nWORKER = os.environ.get('PYTEST_XDIST_WORKER')\n"
     folder = suite(conftest=conftest, test_a="def test_0(): pass\ndef test_1(): pass\n", **{"out/old-result.json": "{}"})
     arguments = ("-p", "allure_pytest", "--alluredir=out", "--clean-alluredir")
-    for slot, name in enumerate(keeper.load(*arguments)):
+    names = keeper.load(*arguments)
+    assert not keeper.ready()["fork"]
+    for slot, name in enumerate(names):
         runner = keeper.spawn_runner(slot, 2, *arguments)
         assert runner.run(name)[0]["outcome"] == "passed" and runner.stop() == 0
     assert sorted(json.loads(path.read_text()).get("name") for path in folder.glob("out/*-result.json")) == ["test_0", "test_1"]
