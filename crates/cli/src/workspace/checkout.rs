@@ -45,7 +45,7 @@ fn difference(root: &Path, commit: &str) -> Result<Option<String>, String> {
     // The name follows two letters and a space.
     let changed = first_line(&status).get(3..).map(str::to_owned);
     let new = untracked(root)?.into_iter().find(|path| is_source(path));
-    Ok(changed.or(new.as_deref().map(shown)).map(|name| format!("{name} is not committed")))
+    Ok(changed.or_else(|| new.as_deref().map(shown)).map(|name| format!("{name} is not committed")))
 }
 
 fn is_source(path: &Path) -> bool {
