@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use muster_proto::v1::{Outcome, ProcessIdentity};
 use muster_worker::recover_spool;
-use support::{Keeper, SESSION, is_running, pid_in};
+use support::{Keeper, SESSION, is_running, pid_in, wait_gone};
 
 /// Returns a keeper with one ended and one running attempt, and the pid of the running one. That process is outside the
 /// keeper's session.
@@ -24,7 +24,8 @@ fn dead_keepers_leftovers_are_killed() {
     keeper.child.kill().expect("killed");
     let found = recover_spool(&keeper.data, SESSION).expect("a spool");
     assert!(found.leftovers_killed >= 1);
-    assert!(!is_running(pid));
+    // An exiting process leaves its control group a moment before it becomes a zombie.
+    wait_gone(pid);
     let ends: Vec<_> = found.reports.iter().map(|report| (report.token, report.outcome(), report.exit_code)).collect();
     assert_eq!(ends, [(1, Outcome::Failed, 3)]);
     assert_eq!(&found.reports[0].output_head[..], b"said\n");
@@ -48,7 +49,8 @@ fn keeper_that_never_ends_is_killed() {
     keeper.hang_up();
     let found = recover_spool(&keeper.data, SESSION).expect("a spool");
     assert_eq!(found.reports.len(), 1);
-    assert!(found.leftovers_killed >= 1 && !is_running(pid));
+    assert!(found.leftovers_killed >= 1);
+    wait_gone(pid);
     keeper.expect_killed();
 }
 
@@ -96,7 +98,7 @@ fn cgroup_kill_ends_unmarked_process() {
     keeper.child.kill().expect("killed");
     let found = recover_spool(&keeper.data, SESSION).expect("a spool");
     assert!(found.leftovers_killed >= 1);
-    assert!(!is_running(pid));
+    wait_gone(pid);
     assert!(!std::path::Path::new(&group).exists(), "the group is removed");
     keeper.expect_killed();
 }
