@@ -155,7 +155,7 @@ fn task_on_all_slots_recalls_queue() {
     let busy = world.register_as(RegisterWorker { name: "w1".into(), nonce: 7, ..four });
     assert_eq!(world.schedule(), 3);
     let session = world.state.session(busy).expect("there");
-    assert_eq!((session.taken_slots(), session.idle_slots()), (6, 0));
+    assert_eq!((session.taken_slots(), session.idle_slots(0)), (6, 0));
     let mut recalls = Recalls::default();
     recalls.started(busy, world.lease(0).token);
     let idle = worker(&mut world, "w2");

@@ -41,7 +41,7 @@ pub fn grant_ahead(state: &State, credits: &BTreeMap<u64, u32>, commands: &[Comm
 /// the number of leases that it would take. `freed` slots count as having no lease.
 pub(crate) fn idle_slots(state: &State, session: u64, credits: u32, freed: u32) -> Option<(&Session, u32)> {
     let session = state.session(session).filter(|session| !session.draining() && !session.is_taken())?;
-    let slots = session.idle_slots_with(freed).min(credits);
+    let slots = session.idle_slots(freed).min(credits);
     (slots > 0 && state.trust(session.name()) == Trust::Full).then_some((session, slots))
 }
 

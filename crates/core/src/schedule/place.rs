@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Freed;
 use super::demand::Demand;
 use super::planned::Planned;
 use super::turns::Turns;
@@ -73,7 +74,7 @@ pub(super) struct Rooms<'a> {
 }
 
 impl<'a> Rooms<'a> {
-    pub(super) fn of(state: &'a State, credits: &BTreeMap<u64, u32>, freed: &BTreeMap<u64, u32>) -> Self {
+    pub(super) fn of(state: &'a State, credits: &BTreeMap<u64, u32>, freed: &Freed) -> Self {
         let room = |(id, credits): (&u64, &u32)| {
             let session = state.session(*id).filter(|session| !session.draining())?;
             let trust = state.trust(session.name());
@@ -83,7 +84,7 @@ impl<'a> Rooms<'a> {
                 Trust::Probed(left) => credits.min(left),
                 Trust::None => 0,
             };
-            let idle = session.idle_slots_with(freed.get(id).copied().unwrap_or(0));
+            let idle = session.idle_slots(freed.get(id).copied().unwrap_or(0));
             (credits > 0 && !session.is_taken()).then(|| SessionCapacity::of(state, session, trust, credits, idle))
         };
         let rooms: Vec<_> = credits.iter().filter_map(room).collect();

@@ -126,13 +126,8 @@ impl Session {
         self.taken_slots
     }
 
-    /// Returns the number of slots without a lease.
-    pub fn idle_slots(&self) -> u32 {
-        self.idle_slots_with(0)
-    }
-
-    /// The same, if the leases of `freed` slots do not count.
-    pub(crate) fn idle_slots_with(&self, freed: u32) -> u32 {
+    /// Returns the number of slots without a lease. `freed` slots count as having none.
+    pub fn idle_slots(&self, freed: u32) -> u32 {
         self.slots.saturating_sub(self.taken_slots.saturating_sub(freed))
     }
 
