@@ -85,7 +85,7 @@ pub(super) fn choose(args: &RunArgs, place: &ProjectDir) -> Result<(Chosen, Opti
             Err(lines) => looked.extend(lines),
         }
     }
-    if found.is_empty() { Err(nothing_found(&looked)) } else { decide(found, &looked) }
+    decide(found, || nothing_found(&looked))
 }
 
 /// Returns the failure for several directories that each have a manifest of cargo.
@@ -180,9 +180,9 @@ fn unknown(name: &str, adapters: &[Adapter]) -> Failure {
 
 /// Chooses the framework that the project is sure of. If there are several, chooses the one nearest to the working
 /// directory.
-fn decide(found: Vec<Found>, looked: &[String]) -> Result<(Chosen, Option<String>), Failure> {
+fn decide(found: Vec<Found>, nothing: impl Fn() -> Failure) -> Result<(Chosen, Option<String>), Failure> {
     let rank = |one: &Found| (one.sure, one.at.components().count());
-    let best = found.iter().map(rank).max().ok_or_else(|| nothing_found(looked))?;
+    let best = found.iter().map(rank).max().ok_or_else(&nothing)?;
     let (mut best, others): (Vec<Found>, Vec<Found>) = found.into_iter().partition(|one| rank(one) == best);
     if best.len() > 1 {
         let lines: Vec<String> = best.iter().map(|one| format!("  --framework {:8} {}", one.name, one.why)).collect();
@@ -191,7 +191,7 @@ fn decide(found: Vec<Found>, looked: &[String]) -> Result<(Chosen, Option<String
     let others: Vec<String> =
         others.iter().map(|one| format!("also here: {} ({}); --framework {}", one.name, one.why, one.name)).collect();
     let note = (!others.is_empty()).then(|| others.join("; "));
-    let one = best.pop().ok_or_else(|| nothing_found(looked))?;
+    let one = best.pop().ok_or_else(&nothing)?;
     Ok((one.chosen, note))
 }
 
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn missing_tests_error_lists_searches() {
-        let failure = decide(Vec::new(), &["pytest.ini".into()]).expect_err("nothing");
+        let failure = decide(Vec::new(), || nothing_found(&["pytest.ini".into()])).expect_err("nothing");
         assert_eq!(failure.code, crate::exit_code::NOTHING_SELECTED);
         assert!(failure.message.contains("\n  pytest.ini\n") && failure.message.contains("--cmds FILE"), "{failure}");
         assert!(failure.message.contains(" a line\n  muster run --each"), "{failure}");
@@ -259,14 +259,15 @@ mod tests {
     fn surest_nearest_framework_is_chosen() {
         let cargo = || Chosen::Programs { framework: "cargo".into(), path: None, words: Vec::new() };
         let both = |sure| vec![found("cargo", true, cargo()), found("pytest", sure, Chosen::Pytest)];
-        let (chosen, note) = decide(both(false), &[]).expect("decided");
+        let (chosen, note) = decide(both(false), || nothing_found(&[])).expect("decided");
         assert_eq!(chosen, cargo());
         assert!(note.is_some_and(|note| note.contains("--framework pytest")));
-        let failure = decide(both(true), &[]).expect_err("two that are sure");
+        let failure = decide(both(true), || nothing_found(&[])).expect_err("two that are sure");
         assert_eq!(failure.code, crate::exit_code::USAGE);
         assert!(failure.message.contains("--framework cargo") && failure.message.contains("why pytest"), "{failure}");
         let nearer = Found { at: "/a/b".into(), ..found("pytest", true, Chosen::Pytest) };
-        let (chosen, note) = decide(vec![found("cargo", true, cargo()), nearer], &[]).expect("decided");
+        let (chosen, note) =
+            decide(vec![found("cargo", true, cargo()), nearer], || nothing_found(&[])).expect("decided");
         assert!(chosen == Chosen::Pytest && note.is_some_and(|note| note.contains("--framework cargo")));
     }
 }

@@ -48,7 +48,7 @@ pub(super) struct Invocation {
     pub(super) split: bool,
     /// Words after `--`. For Go they include the packages, and for an adapter also the words before `--`.
     pub(super) words: Vec<OsString>,
-    /// Whether the user has not chosen the slots of a local run. This is not stored.
+    /// True for a local run without `--slots`. The run does not store it.
     pub(super) has_default_slots: bool,
 }
 
