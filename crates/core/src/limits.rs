@@ -34,11 +34,13 @@ pub const WORKERS_DRAINED_MAX: usize = 10_000;
 pub const RESERVED_NAMES_MAX: usize = 10_000;
 /// Leases that one session may ask for.
 pub const SESSION_LEASES_MAX: u32 = 4_096;
-/// Leases that it may hold with the tests of whole programs. A larger program runs in several processes.
+/// With fewer leases of a suite's whole group, a session gets more of them first. It asks again before so many have ended.
+pub const GROUP_LEASES_LOW: u32 = SESSION_LEASES_MAX / 2;
+/// Leases that it may hold with the tests of whole groups and programs. A larger program runs in several processes.
 pub const SESSION_PROGRAM_LEASES_MAX: u32 = 65_536;
 /// Tests of a program that a client can always add in one chunk, even with the longest names.
 pub const PROGRAM_UNCUT_TESTS_MAX: usize = 400;
-/// Grants in one plan. Its last program may exceed this.
+/// Grants in one plan. Its last whole group or program may exceed this.
 pub const PLAN_GRANTS_MAX: usize = 4_096;
 /// Tests of a suite's group or file that a session gets at once.
 pub const STRETCH_TASKS_MAX: u32 = 512;

@@ -5,7 +5,9 @@ use std::ops::Range;
 
 use crate::harness::{World, task};
 use muster_core::leader::Recalls;
+use muster_core::limits::{SESSION_LEASES_MAX, SESSION_PROGRAM_LEASES_MAX};
 use muster_core::{invariants, schedule};
+use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::command::Kind;
 use muster_proto::v1::*;
 
@@ -39,11 +41,18 @@ fn grant(world: &mut World, credits: &[(u64, u32)]) -> Vec<u32> {
 }
 
 fn pass(world: &mut World, index: u32, wall_ms: u64) {
-    let lease = world.lease(index);
-    let (task, wall_us) = (Some(TaskRef::at(1, index)), wall_ms * 1_000);
-    let mut report = AttemptReport { task, token: lease.token, wall_us, ..Default::default() };
-    report.set_outcome(Outcome::Passed);
-    world.apply(Kind::FinishAttempts(FinishAttempts { session: lease.session, reports: vec![report] })).expect("taken");
+    pass_all(world, index..index + 1, wall_ms);
+}
+
+/// The tests must be of one session.
+fn pass_all(world: &mut World, indices: Range<u32>, wall_ms: u64) {
+    let (session, wall_us, outcome) = (world.lease(indices.start).session, wall_ms * 1_000, Outcome::Passed.into());
+    let report = |index| {
+        let (task, token) = (Some(TaskRef::at(1, index)), world.lease(index).token);
+        AttemptReport { task, token, wall_us, outcome, ..Default::default() }
+    };
+    let reports = indices.map(report).collect();
+    world.apply(Kind::FinishAttempts(FinishAttempts { session, reports })).expect("taken");
 }
 
 fn all(indices: Range<u32>) -> Vec<u32> {
@@ -135,4 +144,43 @@ fn tests_move_only_if_they_outlast_the_setup() {
 #[test]
 fn group_that_has_not_begun_moves_whole() {
     assert_eq!(recalled(2, &[]), all(10..20));
+}
+
+/// Returns a session that may hold more leases than it asks for.
+fn large_worker(world: &mut World) -> u64 {
+    let (leases_max, program_leases_max) = (SESSION_LEASES_MAX, SESSION_PROGRAM_LEASES_MAX);
+    let worker = RegisterWorker { name: "w".into(), slots: 2, leases_max, program_leases_max, ..Default::default() };
+    world.register_as(worker)
+}
+
+#[test]
+fn limit_on_leases_divides_no_class() {
+    let mut world = World::with_run(options(), tests((0..6_000).map(|index| WHOLE_GROUP_MIN + index / 1_500)));
+    let session = large_worker(&mut world);
+    assert_eq!(grant(&mut world, &[(session, SESSION_LEASES_MAX)]), all(0..4_500));
+}
+
+#[test]
+fn huge_class_gets_more_tests_before_it_runs_out() {
+    let groups = (0..8_000).map(|index| if index < 5_000 { WHOLE_GROUP_MIN } else { 0 });
+    let mut world = World::with_run(options(), tests(groups));
+    let session = large_worker(&mut world);
+    assert_eq!(grant(&mut world, &[(session, SESSION_LEASES_MAX)]), all(0..4_096));
+    pass_all(&mut world, 0..1_000, 1);
+    assert_eq!(grant(&mut world, &[(session, 1)])[0], 5_000, "the other slot needs work");
+    pass_all(&mut world, 1_000..2_100, 1);
+    assert_eq!(grant(&mut world, &[(session, 1)]), all(4_096..5_000));
+}
+
+#[test]
+fn late_part_of_a_whole_group_comes_first() {
+    let mut world = World::new();
+    world.open(options()).expect("opened");
+    let session = large_worker(&mut world);
+    let mut first = tests([WHOLE_GROUP_MIN, 0, 0, 0, WHOLE_GROUP_MIN]);
+    let second = first.split_off(3);
+    world.add(0, first).expect("added");
+    assert_eq!(grant(&mut world, &[(session, 1)]), [0]);
+    world.add(1, second).expect("added");
+    assert_eq!(grant(&mut world, &[(session, 1)]), [4]);
 }

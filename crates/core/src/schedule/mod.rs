@@ -22,6 +22,9 @@
 //! In a suite, each such grant brings a [`stretch`] of a group or file. Only a session with an idle slot joins a group that
 //! others have begun. It then comes before them, and takes the next tests instead of the last.
 //!
+//! A suite's group that stays in one process comes whole, unless it is huge or still being added. Its further tests then go
+//! before all other work, once the session holds few of them.
+//!
 //! A test program runs once with all its tests. So a session gets them in one plan, or else waits for room. A large one
 //! arrives in several chunks, so it waits for the next program or the seal.
 //!
@@ -57,7 +60,7 @@ use work::{Pick, Work};
 pub type Freed = BTreeMap<u64, u32>;
 
 /// Plans leases for sessions that want some. `credits` is the number that each of them would take now. Returns at most
-/// [`PLAN_GRANTS_MAX`] grants, and the rest of the last program.
+/// [`PLAN_GRANTS_MAX`] grants, and the rest of the last whole group.
 pub fn plan(state: &State, credits: &BTreeMap<u64, u32>) -> Vec<Grant> {
     plan_with(state, credits, &Freed::new())
 }
@@ -75,6 +78,7 @@ pub fn plan_with(state: &State, credits: &BTreeMap<u64, u32>, freed: &Freed) -> 
     for demand in demand::due(state) {
         plan.meet(demand);
     }
+    plan.refill_whole_groups();
     while plan.grants.len() < PLAN_GRANTS_MAX && !plan.rooms.is_empty() && plan.step() {}
     plan.grants
 }
@@ -101,6 +105,17 @@ impl<'a> Plan<'a> {
         match room {
             Some(room) => self.grant(room, pick),
             None => self.rooms.keep(&demand),
+        }
+    }
+
+    /// A process that runs out of its group's tests turns to others, and the rest of the group would get a new one.
+    fn refill_whole_groups(&mut self) {
+        for (room, group) in self.rooms.groups_running_low() {
+            if self.grants.len() < PLAN_GRANTS_MAX
+                && let Some(pick) = self.rooms.next_in_group(room, group, &self.work)
+            {
+                self.grant(room, pick);
+            }
         }
     }
 
@@ -169,7 +184,11 @@ impl<'a> Plan<'a> {
             None => return,
         };
         let more = (tasks_max as usize - 1).min(self.rooms.queue_left(room));
-        let end = if program_size > 0 { usize::MAX } else { PLAN_GRANTS_MAX.min(self.grants.len() + more) };
+        let end = match self.work.serial_group(pick.queue, pick.group) {
+            Some(group) => self.grants.len() + self.rooms.group_left(room, group),
+            None if program_size > 0 => usize::MAX,
+            None => PLAN_GRANTS_MAX.min(self.grants.len() + more),
+        };
         // The time of a group's first test includes the setup, which a shorter stretch would not save.
         let (mut last, mut us) = (pick, if pick.group == 0 { self.work.expected_us(pick) } else { 0 });
         while self.grants.len() < end

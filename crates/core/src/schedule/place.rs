@@ -10,7 +10,7 @@ use super::planned::Planned;
 use super::turns::Turns;
 use super::work::{Pick, QueueId, Work};
 use crate::State;
-use crate::limits::SESSION_LEASES_MAX;
+use crate::limits::{GROUP_LEASES_LOW, SESSION_LEASES_MAX};
 use crate::planted::{self, Bug};
 use crate::state::fits::ANY;
 use crate::state::groups::GroupKey;
@@ -195,7 +195,21 @@ impl<'a> Rooms<'a> {
         left >= if tests > most { most / 2 } else { tests }
     }
 
-    /// Returns the number of tasks by which a stretch or group may grow. Only programs may fill the session beyond that.
+    /// Returns each session with a group of a suite that stays in one process, and that it may soon have no tests of.
+    pub(super) fn groups_running_low(&self) -> Vec<(usize, GroupKey)> {
+        let is_serial = |(run, group): GroupKey| self.state.run(run).and_then(|run| run.serial_group(group)).is_some();
+        let rooms = self.rooms.iter().enumerate();
+        let open = rooms.flat_map(|(at, room)| room.open.iter().map(move |(group, open)| (at, *group, open.leases)));
+        let low = open.filter(|(_, group, leases)| (1..GROUP_LEASES_LOW).contains(leases) && is_serial(*group));
+        low.map(|(at, group, _)| (at, group)).collect()
+    }
+
+    /// Returns the number of tests that the session may still get of a group that stays in one process.
+    pub(super) fn group_left(&self, at: usize, group: GroupKey) -> usize {
+        self.rooms[at].open.get(&group).map_or(0, |open| SESSION_LEASES_MAX.saturating_sub(open.leases) as usize)
+    }
+
+    /// Returns the number of tasks by which a stretch may grow. Only whole groups may fill the session beyond that.
     pub(super) fn queue_left(&self, at: usize) -> usize {
         let room = &self.rooms[at];
         SESSION_LEASES_MAX.saturating_sub(room.session.leases_max() - room.leases_left) as usize
@@ -293,16 +307,25 @@ impl<'a> Rooms<'a> {
 
     /// Returns the task that continues the group or file of a granted one, even if the session has no credits left.
     pub(super) fn more_after(&self, at: usize, pick: Pick, work: &Work<'_>) -> Option<Pick> {
-        let room = Some(&self.rooms[at]).filter(|room| room.leases_left > 0)?;
-        if room.trust_in(work.run(pick.queue)) != Trust::Full {
-            return None;
+        match pick.group {
+            0 => work.next_in_file(pick).filter(|next| self.takes_more(at, next.queue, 0, work)),
+            group => self.next_in_group(at, (work.run(pick.queue), group), work),
         }
-        let can_go = |queue: &QueueId| room.fits(*queue, pick.group, work) && self.locks_are_free(work.fit(*queue));
-        if pick.group == 0 {
-            return work.next_in_file(pick).filter(|next| can_go(&next.queue));
-        }
-        let group = (work.run(pick.queue), pick.group);
-        let (open, queues) = (room.open.get(&group)?, work.queues_of(group).filter(can_go));
+    }
+
+    fn takes_more(&self, at: usize, queue: QueueId, group: u32, work: &Work<'_>) -> bool {
+        let room = &self.rooms[at];
+        room.leases_left > 0
+            && room.trust_in(work.run(queue)) == Trust::Full
+            && room.fits(queue, group, work)
+            && self.locks_are_free(work.fit(queue))
+    }
+
+    /// Returns the next task of a group that the session has begun, even if it has no credits left.
+    pub(super) fn next_in_group(&self, at: usize, group: GroupKey, work: &Work<'_>) -> Option<Pick> {
+        let room = &self.rooms[at];
+        let open = room.open.get(&group)?;
+        let queues = work.queues_of(group).filter(|queue| self.takes_more(at, *queue, group.1, work));
         let next = queues.filter_map(|queue| work.next_of(queue, group.1, open.span, room.session.id())).min()?;
         // A longer stretch would reserve the amounts that other slots need for their groups.
         let is_fair =
