@@ -124,7 +124,7 @@ impl Keeper {
                 exited.suspect = suspect;
                 exited.message = match process.cause() {
                     StopCause::Timeout => "another test in its process exceeded its time limit".to_owned(),
-                    _ => format!("it was running with other tests when their process ended with {how}"),
+                    _ => format!("it was running with other tests when their process ended ({how})"),
                 };
             }
             self.circumstances.look(&mut exited);
@@ -150,7 +150,7 @@ impl Keeper {
     fn ended_without_output(&mut self, slot: usize, mut current: Current, how: &str) {
         let result = current.told.take().unwrap_or_default();
         let mut exited = self.ended_with(slot, current, &result);
-        let lost = format!("its output is lost, because its process ended with {how}");
+        let lost = format!("its output is lost, because its process ended ({how})");
         let said = [result.message.clone(), lost].into_iter().filter(|part| !part.is_empty());
         exited.message = bounded(&said.collect::<Vec<_>>().join("; "));
         exited.output_error = true;
