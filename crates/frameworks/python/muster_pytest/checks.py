@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import sys
 from typing import TYPE_CHECKING, Any
 
@@ -28,6 +29,12 @@ if TYPE_CHECKING:
 Entry = dict[str, Any]
 Result = dict[str, Any]
 UNFINISHED = {"outcome": "failed", "message": "it failed once, and its check was not finished", "doubtful": True, "shares_check": True}
+
+
+def lacks_fixture(item: pytest.Item, result: Result) -> bool:
+    """Whether the test names a fixture that does not exist, as after a typo or without a plugin. No order would change that."""
+    missing = re.fullmatch(r"error at setup: fixture '(.+)' not found", result["message"])
+    return missing is not None and missing[1] in getattr(item, "fixturenames", ())
 
 
 class Checks:
@@ -190,7 +197,7 @@ class Checks:
             return
         if result["outcome"] == "skipped":
             self.judge_skip(entry, item, result)
-        if result["outcome"] != "failed":
+        if result["outcome"] != "failed" or lacks_fixture(item, result):
             return
         if self.is_repaired:
             if entry.get("catches_up") and self.repairs.may_be_of_others():

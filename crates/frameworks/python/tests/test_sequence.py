@@ -382,3 +382,18 @@ def test_files_that_another_runner_deletes(suite, keeper, folder, is_named, coll
     (result,) = keeper.fork(0, 2).run(counts, others=True)
     (root / ".stop").touch()
     assert result.get("collided", False) == collided
+
+
+@pytest.mark.parametrize(
+    ("test", "doubtful"),
+    [
+        ("def test_1(mockerr): pass", None),
+        ("@pytest.fixture\ndef shop(mockerr): pass\ndef test_1(shop): pass", None),
+        ("@pytest.fixture\ndef shop(request): request.getfixturevalue('by_state')\ndef test_1(shop): pass", True),
+    ],
+)
+def test_fixture_that_a_test_always_lacks_gets_no_check(suite, keeper, test, doubtful):
+    suite(test_a=f"import pytest\ndef test_0(): pass\n{test}\n")
+    keeper.load()
+    result = keeper.fork(0, 2).run("test_a.py::test_1")[0]
+    assert (result["outcome"], result.get("doubtful")) == ("failed", doubtful)
