@@ -91,7 +91,7 @@ fn suite_leaves_the_room_for_programs() {
     let options = RunOptions { runner: Some(RunnerSpec::default()), ..Default::default() };
     let mut world = World::with_run(options, (0..5_000).map(test).collect());
     let credits = [(world.register_as(large_worker(SESSION_PROGRAM_LEASES_MAX)), 1)].into();
-    for granted in [4_096, 1] {
+    for granted in [4_096, 0] {
         let grants = schedule::plan(&world.state, &credits);
         assert_eq!(grants.len(), granted);
         world.apply(Kind::GrantLeases(GrantLeases { grants })).expect("granted");

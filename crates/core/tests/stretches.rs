@@ -184,3 +184,12 @@ fn late_part_of_a_whole_group_comes_first() {
     world.add(1, second).expect("added");
     assert_eq!(grant(&mut world, &[(session, 1)]), [4]);
 }
+
+#[test]
+fn returned_test_of_a_huge_class_does_not_wait() {
+    let mut world = World::with_run(options(), tests([WHOLE_GROUP_MIN; 2_500]));
+    let session = large_worker(&mut world);
+    grant(&mut world, &[(session, 1)]);
+    world.finish(0, Outcome::Preempted).expect("taken");
+    assert_eq!(grant(&mut world, &[(session, 1)]), [0]);
+}

@@ -138,7 +138,7 @@ impl Agent {
             let live = count(self.book.held_count()).saturating_add(self.book.occupied_slots());
             let expected_us = self.book.next_held().map(|lease| lease.expected_us).filter(|us| *us > 0);
             let mut work = Waiting { expected_us, held_up_us: self.held_up_us(now_ms), deep: 0 };
-            work.deep = self.credits.share_of_slot(&work).map_or(0, |share| self.book.deeper_than(share));
+            work.deep = self.book.deeper_than(self.credits.share_of_slot(&work), !self.credits.has_suite_alone());
             work.deep += self.book.doubtful_slots();
             self.credits.ask(live, count(ended), &work, refresh)
         } else {

@@ -44,7 +44,7 @@ pub(super) struct Waiting {
 pub(super) struct Credits {
     slots: u32,
     leases_max: u32,
-    /// The same limit while the leases are of whole programs.
+    /// The same limit for whole programs, and for the leases that wait deep in a group.
     program_leases_max: u32,
     average_us: Option<u64>,
     /// Number of leases that were requested and not yet received, as far as the worker knows.
@@ -102,7 +102,7 @@ impl Credits {
     /// Returns the number of leases to hold when there is enough work. While durations are unknown, one lease for each
     /// slot is queued. Runners get one more, because they learn their next test ahead.
     fn target(&self, work: &Waiting) -> u32 {
-        if self.alone && self.kind == Kind::Tests {
+        if self.has_suite_alone() {
             return self.leases_max;
         }
         let slots = u64::from(self.slots);
@@ -127,12 +127,14 @@ impl Credits {
         self.slots.saturating_add(queue).min(self.leases_max)
     }
 
-    /// Returns one slot's share of the leases to hold; `None` if the worker takes all that it can get anyway.
-    pub(super) fn share_of_slot(&self, work: &Waiting) -> Option<u32> {
-        if self.has_programs() {
-            return Some(1);
-        }
-        (!self.alone).then(|| self.target(work).div_ceil(self.slots.max(1)))
+    /// Returns one slot's share of the leases to hold.
+    pub(super) fn share_of_slot(&self, work: &Waiting) -> u32 {
+        if self.has_programs() { 1 } else { self.target(work).div_ceil(self.slots.max(1)) }
+    }
+
+    /// Returns true if the worker holds so much of its suite that all slots can share the tests of a file.
+    pub(super) fn has_suite_alone(&self) -> bool {
+        self.alone && self.kind == Kind::Tests
     }
 
     /// Notes that leases were received.
@@ -165,13 +167,20 @@ impl Credits {
     /// lost.
     pub(super) fn ask(&mut self, live: u32, unacknowledged: u32, work: &Waiting, refresh: bool) -> Option<u32> {
         let target = self.target(work);
-        let most = if self.has_programs() { self.program_leases_max } else { self.leases_max };
+        let most = match self.has_programs() {
+            true => self.program_leases_max,
+            // Otherwise a few large classes would leave nothing for the other slots.
+            false => self.leases_max.saturating_add(work.deep).min(self.program_leases_max),
+        };
         let room = most.saturating_sub(live).saturating_sub(unacknowledged);
         let wanted = target.saturating_sub(live.saturating_sub(work.deep)).min(room);
         let news = wanted.saturating_sub(self.outstanding);
         let low = if self.kind == Kind::Commands { self.slots } else { self.slots.saturating_mul(2) - 1 };
-        let starving = (live <= low || work.deep > 0) && self.outstanding == 0;
-        let more = news > 0 && (starving || news.saturating_mul(4) >= target);
+        let (may_lack, enough) = match self.has_suite_alone() {
+            true => (live.saturating_sub(work.deep) <= low, target.div_ceil(4).min(self.share_of_slot(work))),
+            false => (live <= low || work.deep > 0, target.div_ceil(4)),
+        };
+        let more = news > 0 && ((may_lack && self.outstanding == 0) || news >= enough);
         let less = self.outstanding > wanted.saturating_mul(2).saturating_add(self.slots);
         if more || less || (refresh && wanted > 0) {
             self.outstanding = wanted;
@@ -297,7 +306,7 @@ mod tests {
     fn long_group_fills_only_one_slot() {
         let mut credits = settled(2, 1_000, 10_000_000);
         credits.received(&[Lease { item: "t".into(), ..Lease::default() }]);
-        assert_eq!(credits.share_of_slot(&Waiting::default()), Some(2));
+        assert_eq!(credits.share_of_slot(&Waiting::default()), 2);
         assert_eq!(credits.ask(60, 0, &Waiting { deep: 56, ..Waiting::default() }, false), None, "two groups");
         assert_eq!(credits.ask(30, 0, &Waiting { deep: 28, ..Waiting::default() }, false), Some(2), "one group");
     }

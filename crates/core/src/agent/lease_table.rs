@@ -280,8 +280,9 @@ impl LeaseTable {
     }
 
     /// Returns the number of leases that have at least `depth` others of their lane before them.
-    pub(super) fn deeper_than(&self, depth: u32) -> u32 {
-        self.lanes.values().map(|leases| leases.saturating_sub(depth)).sum()
+    pub(super) fn deeper_than(&self, depth: u32, counts_files: bool) -> u32 {
+        let lanes = self.lanes.iter().filter(|((_, group, _), _)| counts_files || *group > 0);
+        lanes.map(|(_, leases)| leases.saturating_sub(depth)).sum()
     }
 
     /// Returns true if every lease has been reported.

@@ -455,7 +455,8 @@ impl<'a> SessionCapacity<'a> {
             }
             let queues = open.fits.into_iter().flatten().map(|fit| (line, *fit));
             let next = |queue| work.next_of(queue, group, open.span, self.session.id());
-            queues.filter(|queue| self.fits(*queue, group, work)).filter_map(next).min()
+            let next = queues.filter(|queue| self.fits(*queue, group, work)).filter_map(next).min();
+            next.filter(|next| !(open.has_enough_before(next.index) && work.serial_group(next.queue, group).is_some()))
         };
         let mut equal = open.chunk_by(|(_, one), (_, other)| one.leases == other.leases);
         equal.find_map(|groups| groups.iter().filter_map(of_group).min())
@@ -472,6 +473,11 @@ impl<'a> Open<'a> {
         let span = tasks.and_then(|tasks| tasks.first().copied().zip(tasks.last().copied()));
         let leases = tasks.map_or(0, |tasks| u32::try_from(tasks.len()).unwrap_or(u32::MAX));
         Self { leases, fits: Some(fits), span }
+    }
+
+    /// Returns true if one process has many tests to run before it needs this one. A returned test does not wait.
+    fn has_enough_before(&self, index: u32) -> bool {
+        self.leases >= GROUP_LEASES_LOW && self.span.is_some_and(|(_, last)| last < index)
     }
 
     fn add(&mut self, index: u32) {

@@ -1,4 +1,4 @@
-//! Credits for test programs that run whole.
+//! Credits for test programs and classes that run whole.
 
 use super::*;
 
@@ -21,4 +21,21 @@ fn large_program_leaves_room_for_other_slots() {
     credits.received(&[Lease { batched: true, group: muster_proto::limits::WHOLE_GROUP_MIN, ..lease(1) }]);
     let work = super::super::credits::Waiting { deep: 49, ..Default::default() };
     assert_eq!(credits.ask(50, 0, &work, false), Some(1));
+}
+
+#[test]
+fn large_classes_leave_room_for_other_slots() {
+    for (inputs, wanted) in [(vec![Input::Prepares], 2_048), (vec![], 6)] {
+        let hello = RegisterWorker { slots: 4, leases_max: 4_096, program_leases_max: 65_536, ..Default::default() };
+        let mut agent = Agent::new(hello);
+        for input in inputs.into_iter().chain([Input::Connected, Input::Message(welcome(SESSION)), Input::KeeperReady])
+        {
+            feed(&mut agent, 0, input);
+        }
+        let group = |token| muster_proto::limits::WHOLE_GROUP_MIN + u32::from(token > 3_000);
+        let leases = (1..=6_000).map(|token| Lease { item: "a.py::t".into(), group: group(token), ..lease(token) });
+        let contexts = vec![RunContext { run: 1, ..Default::default() }];
+        let actions = say(&mut agent, 0, Said::Leases(Leases { contexts, leases: leases.collect() }));
+        assert!(matches!(actions.last(), Some(Action::Send(Kind::Credits(credits))) if credits.leases == wanted));
+    }
 }
