@@ -180,3 +180,19 @@ def test_slow():
     let Some(suite) = Suite::new(&[("waits.py", WAITS), ("test_a.py", earlier), ("test_b.py", &fails)]) else { return };
     suite.muster(&["--slots", "2", "--independent", "--", "-x"]).exits(1).says("2 selected = 1 passed + 1 failed");
 }
+
+#[test]
+fn later_failure_gets_no_check() {
+    let later = "\
+def test_fails_too():
+    note('failed too')
+    raise ConnectionRefusedError(111, 'no server')
+
+def test_last():
+    note('begun')
+";
+    let Some(suite) = suite(1, later) else { return };
+    let done = suite.muster(&["--slots", "2", "--group-by", "file", "--", "-x"]).exits(1);
+    done.says("+ 1 failed + ").does_not_say("test_fails_too");
+    assert_eq!(suite.sandbox.lines("failed too").len(), 1);
+}

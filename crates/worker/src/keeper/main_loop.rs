@@ -305,6 +305,7 @@ impl Keeper {
         if !self.unspooled.is_empty() || now.boottime_ms >= self.until_ms {
             return Ok(());
         }
+        self.drop_later_checks()?;
         self.feed_runners(now);
         while self.waiting() > 0 {
             let Some(slot) = self.slots.iter().position(Slot::is_free) else {

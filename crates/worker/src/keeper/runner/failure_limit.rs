@@ -3,14 +3,17 @@
 //! The keeper only sends a signal. The runner knows whether its test comes after the last failure, and when it is safe to
 //! interrupt it.
 
+use std::io;
+
 use muster_frameworks::runner_protocol::TestResult;
-use muster_proto::v1::Start;
+use muster_proto::v1::{Start, keeper_event};
 use rustix::process::Signal;
 
+use super::super::attempt::not_started;
 use super::super::orphans::signal_all;
 use super::super::state::{Keeper, Now, Slot};
 use super::process::Runner;
-use super::waiting::{index_of, run_of};
+use super::waiting::{index_of, place_of, run_of};
 use crate::limits::{INTERRUPT_FOR_CHECK_MS, INTERRUPT_MS};
 
 /// The failure with which a run has as many as it allows.
@@ -28,9 +31,25 @@ impl Keeper {
         let Some(failed) = runner.current.front() else { return };
         let failure = LastFailure { index: index_of(&failed.start), is_final: !result.doubtful };
         let known = self.runners.last_failures.entry(runner.run).or_insert(failure);
-        if !known.is_final {
+        if !known.is_final || (failure.is_final && failure.index < known.index) {
             *known = failure;
         }
+    }
+
+    /// Gives back the failures that come after the end of their run, so that they are cancelled without a check.
+    pub(in super::super) fn drop_later_checks(&mut self) -> io::Result<()> {
+        let (last_failures, doubtful) = (&self.runners.last_failures, &mut self.runners.doubtful);
+        if doubtful.is_empty() || !last_failures.values().any(|last| last.is_final) {
+            return Ok(());
+        }
+        for start in std::mem::take(&mut self.queue) {
+            let last = last_failures.get(&run_of(&start)).filter(|last| last.is_final && last.index < index_of(&start));
+            match last.and_then(|_| doubtful.remove(&(run_of(&start), start.token))) {
+                Some(_) => self.link.push(keeper_event::Kind::Exited(not_started(&start)))?,
+                None => self.queue.push_back(start),
+            }
+        }
+        Ok(())
     }
 
     /// Returns true if the runner may hand a test back because of failures, and not because it lacks a fixture.
@@ -45,10 +64,21 @@ impl Keeper {
         if last.is_final {
             return (index > last.index).then_some(INTERRUPT_MS);
         }
-        let checks =
-            self.queue.iter().filter(|start| run_of(start) == runner.run && self.shares_check(start).is_some());
         let is_held_up = |first: &&Start| index_of(first) < index && !self.has_earlier_tests(first, true);
-        checks.min_by_key(|start| index_of(start)).filter(is_held_up).map(|_| INTERRUPT_FOR_CHECK_MS)
+        self.first_check(runner.run).filter(is_held_up).map(|_| INTERRUPT_FOR_CHECK_MS)
+    }
+
+    /// Returns the earliest test of the run that waits for its check.
+    fn first_check(&self, run: u64) -> Option<&Start> {
+        let checks = self.queue.iter().filter(|start| run_of(start) == run && self.shares_check(start).is_some());
+        checks.min_by_key(|start| index_of(start))
+    }
+
+    /// Returns the position of a failure that may end the run, while its check waits for all earlier tests.
+    pub(super) fn place_of_last_failure(&self, run: u64) -> Option<u64> {
+        self.runners.last_failures.get(&run)?;
+        let first = self.first_check(run).filter(|first| self.shares_check(first) == Some(true))?;
+        Some(place_of(index_of(first), 0))
     }
 
     /// Sends the signal if that is due. It is repeated, because the test may still be in its setup.

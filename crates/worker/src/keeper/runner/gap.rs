@@ -38,6 +38,11 @@ impl Gap {
     /// Leaves out the rest of a group that stays with its runner. Idle slots ask after every test, so walking through it
     /// would take quadratic time.
     pub(super) fn all(waiting: &Waiting, others: &[Stand], pace: Pace) -> Vec<Self> {
+        Self::before(u64::MAX, waiting, others, pace)
+    }
+
+    /// The same for the tests before a position. All `others` must stand before it.
+    pub(super) fn before(end: u64, waiting: &Waiting, others: &[Stand], pace: Pace) -> Vec<Self> {
         let keeps_order = front::has_leader(waiting, others);
         let mut stands: Vec<Stand> = match keeps_order {
             true => front::stands(waiting, others),
@@ -45,7 +50,7 @@ impl Gap {
         };
         stands.sort_by_key(|stand| stand.at);
         let owners = std::iter::once(None).chain(stands.iter().copied().map(Some));
-        let ends = stands.iter().filter_map(|stand| stand.at).map(Included).chain([Unbounded]);
+        let ends = stands.iter().filter_map(|stand| stand.at).map(Included).chain([Excluded(end)]);
         let gap = |(owner, end): (Option<Stand>, _)| {
             let tests = waiting.range((owner.and_then(|owner| owner.at).map_or(Unbounded, Excluded), end));
             let edges = [tests.clone().next()?.1, tests.clone().next_back()?.1];

@@ -19,7 +19,7 @@ use crate::limits::{
 pub(super) fn next(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Vec<u64> {
     let from = match own.keeps_order {
         true => front::in_order(waiting, own, others),
-        false => going_on(waiting, own, others).or_else(|| taking_over(waiting, own, others, pace)),
+        false => going_on(waiting, own, others).or_else(|| taking_over(u64::MAX, waiting, own, others, pace)),
     };
     let Some(from) = from else { return Vec::new() };
     let mut places = batch(waiting, from, others, pace);
@@ -30,6 +30,17 @@ pub(super) fn next(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) 
         places.retain(|place| *place < end_of_group(from));
     }
     places
+}
+
+/// Returns tests before the position `end` that the runner can take over, wherever it stands.
+pub(super) fn earlier(end: u64, waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Vec<u64> {
+    if own.keeps_order || front::has_leader(waiting, others) {
+        return Vec::new();
+    }
+    let others: Vec<Stand> = others.iter().filter(|other| other.at < Some(end)).copied().collect();
+    let from = taking_over(end, waiting, own, &others, pace);
+    let places = from.map_or_else(Vec::new, |from| batch(waiting, from, &others, pace));
+    places.into_iter().take_while(|place| *place < end).collect()
 }
 
 /// Returns true if the waiting tests can be divided among `count` runners.
@@ -57,12 +68,12 @@ fn going_on(waiting: &Waiting, own: Stand, others: &[Stand]) -> Option<u64> {
     (!is_anothers && !is_reserved).then_some(*next)
 }
 
-/// Returns the first test of the best part of a gap to take over.
-fn taking_over(waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Option<u64> {
+/// Returns the first test of the best part of a gap to take over, among the tests before `end`.
+fn taking_over(end: u64, waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Option<u64> {
     let last = others.iter().filter_map(|other| other.at).max();
     // Runners that have no test yet will divide the part again.
     let parts = 2 + others.iter().filter(|other| other.at.is_none()).count() as u64;
-    let gaps = Gap::all(waiting, others, pace);
+    let gaps = Gap::before(end, waiting, others, pace);
     let part = |gap: &Gap| gap.part(parts, parts == 2 && gap.owner.is_some_and(|owner| owner.at == last));
     let worth = |us: u64, from: u64| if Some(from) > own.at { us * STRETCH_AHEAD_FACTOR } else { us };
     let (_, from) = gaps.iter().filter_map(part).max_by_key(|(us, from)| (worth(*us, *from), u64::MAX - from))?;
@@ -201,6 +212,17 @@ mod tests {
         assert_eq!(first(&waiting, at(300, 0), &checking), None);
         waiting.values_mut().for_each(|start| start.expected_us = CATCH_UP_US_MAX / 10);
         assert!(first(&waiting, at(300, 0), &checking).is_some(), "too long to leave a slot idle");
+    }
+
+    #[test]
+    fn later_runner_takes_over_earlier_tests() {
+        let mut waiting = even(1_000, |_| 0);
+        waiting.retain(|index, _| ![0, 100, 500].contains(index));
+        let first = |waiting: &Waiting, owner| earlier(100, waiting, at(100, 0), &[owner, at(500, 0)], KNOWN);
+        assert_eq!(first(&waiting, at(0, 0)).first(), Some(&44));
+        assert!(first(&waiting, Stand { goal: 100, ..at(0, 0) }).is_empty(), "their runner would repeat them");
+        waiting.retain(|index, _| *index >= 98);
+        assert_eq!(first(&waiting, at(97, 60_000)), [98, 99]);
     }
 
     #[test]

@@ -189,7 +189,13 @@ impl Keeper {
         let Some(suite) = self.runners.suites.known.get(&runner.run) else { return Vec::new() };
         let pace = self.pace(runner.run);
         let others = self.stands(runner.run, Some(slot), now);
-        let next = stretch::next(&suite.waiting, self.stand(runner, now), &others, pace);
+        let own = self.stand(runner, now);
+        let next = stretch::next(&suite.waiting, own, &others, pace);
+        // Later tests are probably in vain, and the check that may end the run waits for the earlier ones.
+        let end = self.place_of_last_failure(runner.run).filter(|end| next.first().is_some_and(|first| first >= end));
+        let earlier = end.filter(|_| !self.must_go_on(runner));
+        let earlier = earlier.map(|end| stretch::earlier(end, &suite.waiting, own, &others, pace));
+        let next = earlier.filter(|earlier| !earlier.is_empty()).unwrap_or(next);
         let goes_back = |first: &u64| self.goes_back(runner, *first) && self.can_be_replaced(runner, now);
         let renews = next.first().is_some_and(|first| goes_back(first) || self.becomes_spare(runner, *first, now));
         if renews && stretch::is_nearly_done(&suite.waiting, &others, pace) { Vec::new() } else { next }
