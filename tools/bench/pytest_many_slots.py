@@ -43,8 +43,8 @@ def uneven(number: int, fixture: str = "", check: str = "True") -> str:
     return module(len(seconds), f"{seconds}[n]", fixture, check)
 
 
-def one_class(tests: int) -> str:
-    methods = "".join(f"    def test_{number}(self):\n        time.sleep(0.2)\n" for number in range(tests))
+def one_class(tests: int, seconds: float = 0.2) -> str:
+    methods = "".join(f"    def test_{number}(self):\n        time.sleep({seconds})\n" for number in range(tests))
     return f"import time\nimport unittest\nclass Test(unittest.TestCase):\n{methods}"
 
 
@@ -56,6 +56,7 @@ SUITES = {
     "quick session fixture": (FIXTURE.format("session", 0.4).replace("yield", "return"), [uneven(n) for n in range(30)]),
     "slow session fixture": (FIXTURE.format("session", 2), [uneven(n) for n in range(30)]),
     "module fixtures": ("", [uneven(n, FIXTURE.format("module", 0.5)) for n in range(30)]),
+    "16 large classes": ("", [one_class(600, 0.02)] * 16),
     "classes": ("", [one_class(tests) for tests in (10, 30, 100, 20, 60, 20)]),
     "one failure": ("", [module(50, "0.2", check="n != 45" if n == 3 else "True") for n in range(6)]),
     "many failures": ("", [uneven(n, check="n % 10 != 9") for n in range(30)]),
