@@ -3,6 +3,7 @@
 //! The keeper only sends a signal. The runner knows whether its test comes after the last failure, and when it is safe to
 //! interrupt it.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use muster_frameworks::runner_protocol::TestResult;
@@ -17,11 +18,13 @@ use super::waiting::{index_of, place_of, run_of};
 use crate::limits::{INTERRUPT_FOR_CHECK_MS, INTERRUPT_MS};
 
 /// The failure with which a run has as many as it allows.
-#[derive(Clone, Copy)]
+#[derive(Default)]
 pub(super) struct LastFailure {
     index: u32,
     /// False if it needs a check, which may pass.
     is_final: bool,
+    /// Later failures that were given back. If one returns, the run goes on after all, and it gets its check.
+    dropped: BTreeSet<u32>,
 }
 
 impl Keeper {
@@ -29,24 +32,27 @@ impl Keeper {
     pub(super) fn note_last_failure(&mut self, slot: usize, result: &TestResult) {
         let Some(runner) = self.slots[slot].runner.as_ref().filter(|_| result.interrupts) else { return };
         let Some(failed) = runner.current.front() else { return };
-        let failure = LastFailure { index: index_of(&failed.start), is_final: !result.doubtful };
-        let known = self.runners.last_failures.entry(runner.run).or_insert(failure);
-        if !known.is_final || (failure.is_final && failure.index < known.index) {
-            *known = failure;
+        let (index, is_final) = (index_of(&failed.start), !result.doubtful);
+        let known = self.runners.last_failures.entry(runner.run).or_default();
+        if !known.is_final || (is_final && index < known.index) {
+            (known.index, known.is_final) = (index, is_final);
         }
     }
 
     /// Gives back the failures that come after the end of their run, so that they are cancelled without a check.
     pub(in super::super) fn drop_later_checks(&mut self) -> io::Result<()> {
-        let (last_failures, doubtful) = (&self.runners.last_failures, &mut self.runners.doubtful);
+        let (last_failures, doubtful) = (&mut self.runners.last_failures, &mut self.runners.doubtful);
         if doubtful.is_empty() || !last_failures.values().any(|last| last.is_final) {
             return Ok(());
         }
         for start in std::mem::take(&mut self.queue) {
-            let last = last_failures.get(&run_of(&start)).filter(|last| last.is_final && last.index < index_of(&start));
-            match last.and_then(|_| doubtful.remove(&(run_of(&start), start.token))) {
-                Some(_) => self.link.push(keeper_event::Kind::Exited(not_started(&start)))?,
-                None => self.queue.push_back(start),
+            let (key, index) = ((run_of(&start), start.token), index_of(&start));
+            let last = last_failures.get_mut(&key.0).filter(|last| last.is_final && last.index < index);
+            if doubtful.contains_key(&key) && last.is_some_and(|last| last.dropped.insert(index)) {
+                doubtful.remove(&key);
+                self.link.push(keeper_event::Kind::Exited(not_started(&start)))?;
+            } else {
+                self.queue.push_back(start);
             }
         }
         Ok(())
