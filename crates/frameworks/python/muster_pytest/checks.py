@@ -32,7 +32,7 @@ UNFINISHED = {"outcome": "failed", "message": "it failed once, and its check was
 
 
 def lacks_fixture(item: pytest.Item, result: Result) -> bool:
-    """Whether the test names a fixture that does not exist, as after a typo or without a plugin. No order would change that."""
+    """Whether the test names a fixture that does not exist, as after a typo or without a plugin. The order is hardly ever the cause."""
     missing = re.fullmatch(r"error at setup: fixture '(.+)' not found", result["message"])
     return missing is not None and missing[1] in getattr(item, "fixturenames", ())
 
