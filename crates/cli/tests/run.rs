@@ -87,8 +87,8 @@ fn fail_fast_cancels_remaining_tasks() {
     let sandbox = Sandbox::new();
     let lines: String = (0..40).map(|n| format!("sh -c 'echo {n} >> effects; exit 1'\n")).collect();
     sandbox.write("jobs.txt", lines);
-    sandbox.run("run --cmds jobs.txt --slots 1 --fail-fast").exits(1).says("cancelled");
-    assert!(sandbox.lines("effects").len() < 40);
+    sandbox.run("run --cmds jobs.txt --slots 1 --fail-fast").exits(1).says("1 failed + 39 cancelled");
+    assert_eq!(sandbox.lines("effects"), ["0"]);
     let ledger = &sandbox.last_run()["ledger"];
     assert_eq!(ledger["unaccounted"], 0, "{ledger}");
 }

@@ -102,7 +102,10 @@ fn reason(run: &Run, index: u32, task: &Task) -> String {
         (None, Some(CancelReason::Requested)) => "the run was cancelled".into(),
         (None, Some(CancelReason::Interrupted)) => "the run was interrupted".into(),
         (None, Some(CancelReason::Deadline)) => "the run's deadline passed".into(),
-        (None, Some(CancelReason::MaxFail)) => format!("the run stopped after {} failures", run.options().max_fail),
+        (None, Some(CancelReason::MaxFail)) => match run.options().max_fail {
+            1 => "the run stopped after 1 failure".into(),
+            count => format!("the run stopped after {count} failures"),
+        },
         (None, Some(CancelReason::Framework)) => "the test framework ended the session".into(),
         (None, _) => String::new(),
     }
@@ -178,6 +181,7 @@ pub fn run_context(run: &Run) -> RunContext {
         runner: options.runner.clone(),
         groups_pinned: options.groups_pinned,
         workspace: options.workspace.clone(),
+        has_failure_limit: options.max_fail > 0,
     }
 }
 

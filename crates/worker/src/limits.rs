@@ -172,6 +172,8 @@ pub(crate) const QUICK_RENEWALS_PER_SLOT: usize = 8;
 /// Time that tests wait for their run to be cancelled after the framework has ended its session. After that they are
 /// run.
 pub const SESSION_OVER_MS: u64 = 1_000;
+/// Time for which no task starts after a failure that may end its run, if the coordinator does not answer.
+pub(crate) const FAILURE_ANSWER_MS_MAX: u64 = 3_000;
 /// Time that a test may go on after failures have ended its run. Also the pause between two requests to interrupt it.
 pub(crate) const INTERRUPT_MS: u64 = 500;
 /// The same if the last failure still needs a check, which waits for that test. The test runs again if the check passes.

@@ -103,7 +103,7 @@ pub(crate) fn compose(exited: &KeeperExited, metrics_dir: &Path) -> Composed {
     Composed { report, metrics_file: metrics.present }
 }
 
-fn outcome(exited: &KeeperExited) -> Outcome {
+pub(crate) fn outcome(exited: &KeeperExited) -> Outcome {
     match exited.cause() {
         _ if exited.reported() != Outcome::Unspecified => exited.reported(),
         StopCause::Timeout => Outcome::TimedOut,

@@ -22,6 +22,7 @@ use super::runner::{Next, Runner, Runners, Template};
 use super::spawn::failed;
 use super::state::{Keeper, Now, Slot};
 use super::sys::{child_signals, keep_descriptors_to_ourselves, reap};
+use super::unanswered::Unanswered;
 use super::{Options, complain};
 use crate::limits::{
     DELIVER_DEEP_PER_SLOT_MIN, DELIVER_DEEP_WAIT_MS, DELIVER_QUEUE_PER_SLOT_MIN, DELIVER_WAIT_MS, WATCH_MS,
@@ -71,6 +72,7 @@ impl Keeper {
             ended: Vec::new(),
             watch_at_ms: 0,
             unspooled: BTreeSet::new(),
+            unanswered: Unanswered::default(),
             deliver_at_ms: None,
             runners: Runners::default(),
             messenger: Vec::new(),
@@ -104,9 +106,9 @@ impl Keeper {
             self.receive_from_runners(now)?;
             self.enforce(now)?;
             self.collect(now)?;
-            self.record()?;
+            self.record(now)?;
             self.start_queued(now)?;
-            self.record()?;
+            self.record(now)?;
             self.tell(now)?;
         }
         Ok(())
@@ -302,7 +304,7 @@ impl Keeper {
             drop(self.take_waiting());
             return Ok(());
         }
-        if !self.unspooled.is_empty() || now.boottime_ms >= self.until_ms {
+        if self.is_paused(now) || now.boottime_ms >= self.until_ms {
             return Ok(());
         }
         self.drop_later_checks()?;
@@ -324,6 +326,11 @@ impl Keeper {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if no task may start until the coordinator has acknowledged some results.
+    pub(super) fn is_paused(&self, now: Now) -> bool {
+        self.unanswered.holds_back(now.monotonic_ms) || !self.unspooled.is_empty()
     }
 
     fn start_command(&mut self, slot: usize, at: usize) -> io::Result<()> {
@@ -379,7 +386,7 @@ impl Keeper {
 
     /// Writes to the spool first and informs the worker afterwards. So a successor can find everything that the worker
     /// knows.
-    fn record(&mut self) -> io::Result<()> {
+    fn record(&mut self, now: Now) -> io::Result<()> {
         if !self.ended.is_empty() {
             fail::fail_point!("keeper_before_spool");
             if let Err(error) = self.spool.append(&self.ended) {
@@ -390,6 +397,10 @@ impl Keeper {
             }
             fail::fail_point!("keeper_after_spool");
             for exited in self.ended.drain(..) {
+                let context = self.contexts.get(&exited.task.unwrap_or_default().run).and_then(Option::as_ref);
+                if context.is_some_and(|context| context.told().has_failure_limit) {
+                    self.unanswered.note(&exited, now.monotonic_ms);
+                }
                 if exited.reported() == Outcome::Failed {
                     // It may end the run, and other tests start until the coordinator knows.
                     self.deliver_at_ms = Some(0);
@@ -402,7 +413,7 @@ impl Keeper {
 
     /// Sends events to the worker. If there is enough other work, waits a little to send several events together.
     fn tell(&mut self, now: Now) -> io::Result<()> {
-        let busy = self.unspooled.is_empty() && self.waiting() >= self.slots.len() * DELIVER_QUEUE_PER_SLOT_MIN;
+        let busy = !self.is_paused(now) && self.waiting() >= self.slots.len() * DELIVER_QUEUE_PER_SLOT_MIN;
         if busy && self.link.wants_to_write() {
             let is_deep = self.waiting() - self.queue.len() >= self.slots.len() * DELIVER_DEEP_PER_SLOT_MIN;
             let wait_ms = if is_deep { DELIVER_DEEP_WAIT_MS } else { DELIVER_WAIT_MS };

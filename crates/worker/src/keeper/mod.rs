@@ -23,6 +23,7 @@ mod spawn;
 mod start_check;
 mod state;
 mod sys;
+mod unanswered;
 
 use std::ffi::OsString;
 use std::io::{self, Write};

@@ -59,6 +59,7 @@ impl Keeper {
             keeper_request::Kind::Messenger(messenger) => self.messenger = messenger.argv,
             keeper_request::Kind::Acknowledge(done) => {
                 self.spool.acknowledge(&done.tokens);
+                self.unanswered.acknowledge(&done.tokens);
                 self.unspooled.retain(|token| !done.tokens.contains(token));
             }
         }

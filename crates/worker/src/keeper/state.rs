@@ -17,6 +17,7 @@ use super::orphans::Orphans;
 use super::output::Scratch;
 use super::runner::{Runner, Runners};
 use super::spawn::Context;
+use super::unanswered::Unanswered;
 use crate::spool::SpoolWriter;
 use crate::system::clock;
 
@@ -72,6 +73,7 @@ pub(super) struct Keeper {
     /// Until their results are durable elsewhere, nothing new is started. Otherwise, more attempts would have to run
     /// again if muster died now.
     pub(super) unspooled: BTreeSet<u64>,
+    pub(super) unanswered: Unanswered,
     /// Latest time to report ended attempts to the worker, if there is no earlier reason.
     pub(super) deliver_at_ms: Option<u64>,
     pub(super) runners: Runners,

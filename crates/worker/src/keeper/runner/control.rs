@@ -15,8 +15,7 @@ impl Keeper {
     /// clock.
     pub(in crate::keeper) fn runners_due_ms(&self, now: Now) -> impl Iterator<Item = u64> {
         let runners = self.slots.iter().filter_map(|slot| slot.runner.as_ref());
-        // Runners get no answers while records are not yet written to the spool.
-        let answers = self.unspooled.is_empty();
+        let answers = !self.is_paused(now);
         let of_runners = runners.flat_map(move |runner| {
             let stay = runner.stay.until_ms();
             // Only one of the two counts: a time in the past would keep the keeper awake.
