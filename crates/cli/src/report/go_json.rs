@@ -39,6 +39,8 @@ struct Package {
     /// Start of its first test and end of its last one.
     span: Option<(SystemTime, SystemTime)>,
     has_failed: bool,
+    /// False if all its tests were cancelled.
+    has_run: bool,
 }
 
 /// Takes the tasks package by package.
@@ -101,6 +103,7 @@ impl<W: Write> GoJson<W> {
             self.print(&test, &format!("muster: {remark}\n"))?;
         }
         self.package.has_failed |= action == "fail";
+        self.package.has_run |= row.result() != TaskResult::Cancelled;
         if test.is_empty() { Ok(()) } else { self.act(action, &test, Some(wall_us)) }
     }
 
@@ -113,7 +116,7 @@ impl<W: Write> GoJson<W> {
     pub(crate) fn finish(mut self, exit_code: u8, troubles: &[&str]) -> io::Result<()> {
         self.end_package()?;
         if !troubles.is_empty() || (exit_code != 0 && !self.has_failure) {
-            self.package = Package { path: RUN_PACKAGE.to_owned(), span: None, has_failed: true };
+            self.package = Package { path: RUN_PACKAGE.to_owned(), span: None, has_failed: true, has_run: true };
             self.act("start", "", None)?;
             troubles.iter().try_for_each(|line| self.add_line(line))?;
             self.add_line(&format!("the run has ended with exit code {exit_code}"))?;
@@ -148,9 +151,12 @@ impl<W: Write> GoJson<W> {
     }
 
     fn end_package(&mut self) -> io::Result<()> {
-        let Package { path, span, has_failed } = &self.package;
+        let Package { path, span, has_failed, has_run } = &self.package;
         if path.is_empty() {
             return Ok(());
+        }
+        if !has_run {
+            return self.act("skip", "", Some(0));
         }
         let took = span.and_then(|(first, last)| last.duration_since(first).ok()).unwrap_or_default();
         let (word, action) = if *has_failed { ("FAIL", "fail") } else { ("ok  ", "pass") };
@@ -204,5 +210,28 @@ fn remark(row: &TaskRow, report: Option<&AttemptReport>) -> Option<String> {
         TaskResult::Flaky => Some(format!("flaky: passed in attempt {}", row.attempts.len())),
         TaskResult::Passed | TaskResult::Skipped | TaskResult::Failed => None,
         _ => Some(format!("{word}: {why}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn package_that_has_not_run_is_skipped() {
+        let mut out = Vec::new();
+        let mut json = GoJson::new(&mut out);
+        for (package, result) in
+            [("a", TaskResult::Skipped), ("a", TaskResult::Cancelled), ("b", TaskResult::Cancelled)]
+        {
+            json.begin_task(package, "TestIt", None).expect("written");
+            json.end_task(&TaskRow { result: result.into(), ..TaskRow::default() }, None).expect("written");
+        }
+        json.finish(0, &[]).expect("written");
+        let out = String::from_utf8(out).expect("JSON");
+        assert!(
+            out.contains(r#""pass","Package":"a","Elapsed""#) && out.contains(r#""skip","Package":"b","Elapsed""#),
+            "{out}"
+        );
     }
 }
