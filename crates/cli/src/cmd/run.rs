@@ -94,6 +94,9 @@ fn asked(context: &Context, args: &mut RunArgs) -> Result<Option<programs::Invoc
     {
         out::complain(&format!("-failfast is ignored, because {cause}; use --fail-fast, before the --"));
     }
+    if asked.stops_at_failure(&context.place.cwd) {
+        args.policy.max_fail.get_or_insert(1);
+    }
     args.reports.go_json = asked.wants_go_json();
     if args.reports.go_json && context.json() {
         return Err(Failure::usage("-json and --output json both need standard output: use -json with --events FILE"));

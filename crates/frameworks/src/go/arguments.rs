@@ -39,6 +39,8 @@ pub struct Arguments {
     pub json: bool,
     /// True if `-bench` selects benchmarks. Each package is then one task.
     pub bench: bool,
+    /// True if Go itself gets `-failfast`, and not only the programs.
+    pub fail_fast: bool,
     /// Number of packages that run at once: `-p`.
     pub at_once: Option<u32>,
     /// The flags among [`WRITES`] that were given.
@@ -219,6 +221,7 @@ impl Arguments {
             "run" => self.run = value,
             "skip" => self.skip = value,
             "v" => self.verbose = is_on(value.as_deref()),
+            "failfast" => self.fail_fast = is_on(value.as_deref()),
             "json" => self.json = is_on(value.as_deref()),
             "bench" => self.bench = value.is_some_and(|pattern| !pattern.is_empty()),
             "p" => {

@@ -22,6 +22,7 @@ mod request;
 pub mod settings;
 mod starts;
 mod stop;
+pub mod version;
 
 pub use collect::collect;
 pub use names::import_path;

@@ -12,7 +12,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use muster_frameworks::described;
 use muster_frameworks::go::arguments::{Arguments, is_fail_fast};
-use muster_frameworks::go::{GoError, Request, Stop, collect, cover, detect, settings};
+use muster_frameworks::go::{GoError, Request, Stop, collect, cover, detect, settings, version};
 use muster_frameworks::programs::{Tasks, limit_groups, priority};
 use muster_proto::v1::{RunSummary, RunnerSpec, TestProgram, Verdict};
 use muster_report::plural::counted;
@@ -108,6 +108,11 @@ pub(super) fn drop_fail_fast(words: &mut Vec<OsString>) -> bool {
         words.insert(0, "-failfast=false".into());
     }
     was_given || in_variable
+}
+
+/// Returns true if Go would start no further package after a failure.
+pub(super) fn stops_at_failure(words: &[OsString], cwd: &Path) -> bool {
+    Arguments::read(words).is_ok_and(|read| read.fail_fast && version::fails_fast_across_packages(&read.dir_in(cwd)))
 }
 
 /// Returns true if people are to see the output of passing tests. With `-json`, it is in the JSON.

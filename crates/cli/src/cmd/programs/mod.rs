@@ -120,6 +120,11 @@ impl Invocation {
         self.framework == Framework::Go.name() && go::drop_fail_fast(&mut self.words)
     }
 
+    /// Returns true if the framework is asked to end the whole run at its first failure.
+    pub(super) fn stops_at_failure(&self, cwd: &Path) -> bool {
+        self.framework == Framework::Go.name() && go::stops_at_failure(&self.words, cwd)
+    }
+
     /// Returns true if the output of passing tests is to be shown.
     pub(super) fn is_verbose(&self) -> bool {
         match Framework::named(&self.framework) {
