@@ -228,3 +228,31 @@ fn words_after_dashes_reach_command() {
     sandbox.start_command("below", command).wait().exits(0);
     assert_eq!(sandbox.lines("words"), ["x"], "it runs beside muster.toml, wherever muster is started");
 }
+
+/// Returns a project with 300 tests. Each runs this script, with its number as the argument.
+fn numbered(script: &str, run: &str) -> Sandbox {
+    let sandbox = Sandbox::new();
+    sandbox.write("muster.toml", format!("[adapters.sh]\nlist = 'seq 300'\nparse = 'tap'\n{run}\n"));
+    sandbox.write("test.sh", format!("echo 1..1\n{script}\necho ok 1 - $1\n"));
+    sandbox
+}
+
+/// Both start a process for each test.
+const ONE_BY_ONE: [&str; 2] = ["run = 'sh test.sh {id}'", "run = 'sh test.sh {ids}'\nbatch = 1"];
+
+#[test]
+fn test_behind_a_slow_one_goes_to_a_free_slot() {
+    for run in ONE_BY_ONE {
+        let sandbox = numbered("case $1 in 151) cat gate;; 152) echo > gate;; esac", run);
+        sandbox.fifo("gate");
+        sandbox.run("run --framework sh --slots 2 --timeout 20s").exits(0).says("300 selected = 300 passed");
+    }
+}
+
+#[test]
+fn no_process_starts_after_the_last_failure() {
+    for run in ONE_BY_ONE {
+        let sandbox = numbered("if [ $1 = 20 ]; then echo not ok 1 - $1; exit 1; fi", run);
+        sandbox.run("run --framework sh --slots 1 --fail-fast").exits(1).says("19 passed + 1 failed + 280 cancelled");
+    }
+}

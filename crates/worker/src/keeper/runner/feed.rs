@@ -16,7 +16,7 @@ use super::super::spawn::Failure;
 use super::super::state::{Keeper, Now};
 use super::doubt::company_of;
 use super::parts::in_parts;
-use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share};
+use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share, tests_per_process_max};
 use super::process::{CanWait, Origin, Runner, Stage, Stay};
 use super::templates::{Role, printed_to, text_of};
 use super::waiting::{index_of, run_of};
@@ -137,6 +137,7 @@ impl Keeper {
         // A batch may run in parallel and in any order, which suits neither a test with its own GPU nor a suite.
         let alone = self.queue[at].gpus > 0 || self.is_suite(run_of(&self.queue[at]));
         let takes = self.slots[slot].runner.as_ref().filter(|_| !alone).map_or(1, |runner| runner.takes as usize);
+        let takes = self.program(&self.queue[at]).map_or(takes, |program| takes.min(tests_per_process_max(program)));
         let (parts, bytes_max) = match together {
             true => (1, RUNNER_TOGETHER_ITEM_BYTES_MAX),
             false => (PARTS_PER_SLOT * self.slots.len().max(1) as u64, RUNNER_BATCH_ITEM_BYTES_MAX),

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use muster_frameworks::adapter::Dialect;
 use muster_frameworks::programs;
 use muster_proto::limits::WHOLE_GROUP_MIN;
-use muster_proto::v1::Start;
+use muster_proto::v1::{Start, TestProgram};
 
 use super::super::needs::Needs;
 use crate::limits::RUNNER_BATCH_US_MIN;
@@ -76,6 +77,13 @@ pub(super) fn share(queue: &VecDeque<Start>, first: usize, takes: usize, parts: 
     }
     chosen.sort_unstable();
     chosen
+}
+
+/// Returns the limit for a batch of this program. A runner gives nothing back, so the tests for its next process could
+/// neither move to a free slot nor be cancelled.
+pub(super) fn tests_per_process_max(program: &TestProgram) -> usize {
+    let of_adapter = || Dialect::read(&program.dialect).and_then(|dialect| dialect.batch);
+    if program.alone { 1 } else { of_adapter().unwrap_or(usize::MAX) }
 }
 
 /// Returns the name of the test's program; empty if the run has no programs.
