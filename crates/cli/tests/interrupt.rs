@@ -1,6 +1,7 @@
 //! The first Ctrl-C lets running tasks finish, the second kills them, and the third exits at once. SIGTERM stops
 //! running tasks at once. Nothing is corrupted.
 
+use crate::support::suite::Suite;
 use crate::support::{Running, Sandbox, until};
 use rustix::process::Signal;
 
@@ -33,6 +34,34 @@ fn first_interrupt_cancels_the_rest() {
     muster.wait().exits(130).says("7 selected = 2 passed + 5 cancelled").says("interrupted");
     assert!(!sandbox.lines("effects").contains(&"more".to_owned()));
     sandbox.run("attach r").exits(130).says("7 selected = 2 passed + 5 cancelled");
+}
+
+/// After quick tests, a runner holds several that it has not begun.
+#[test]
+fn interrupt_takes_tests_back_from_a_single_process() {
+    let tests = "\
+import pytest
+def note(text): print(text, file=open('effects', 'a'), flush=True)
+
+@pytest.fixture(scope='module', autouse=True)
+def shared():
+    yield
+    note('torn down')
+
+@pytest.mark.parametrize('n', range(120))
+def test_each(n):
+    if n >= 99: note(n); open('gate').read()
+";
+    let Some(suite) = Suite::new(&[("test_a.py", tests)]) else { return };
+    let sandbox = &suite.sandbox;
+    sandbox.fifo("gate");
+    let muster = suite.start("run", &["--slots", "1", "--run-id", "r"]);
+    until(|| sandbox.lines("effects") == ["99"], || muster.stdout() + &muster.stderr());
+    interrupted(&muster, Signal::INT, "running tasks will finish");
+    until(|| sandbox.last_run()["ledger"]["cancelled"] == 20, || sandbox.last_run().to_string());
+    sandbox.release("gate");
+    muster.wait().exits(130).says("120 selected = 100 passed + 20 cancelled");
+    assert_eq!(sandbox.lines("effects"), ["99", "torn down"]);
 }
 
 /// The tasks clean up when they get SIGTERM, and never exit by themselves.

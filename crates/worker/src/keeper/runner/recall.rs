@@ -1,4 +1,4 @@
-//! Takes tests back from a runner that is busy with a long one, so that other slots can run them.
+//! Takes tests back from a runner that is busy with a long one, so that other slots can run them, or because they are cancelled.
 //!
 //! The runner reads its messages after it has sent a `start`, and before it begins that test. The keeper reads after it
 //! has sent `recall`. So at least one of them sees the other's message, and no test runs twice.
@@ -27,10 +27,12 @@ impl Keeper {
         }
         let may_grow = !self.is_at_limit(runner.run) && !self.delays_runners(runner.run);
         let is_idle = |slot: &Slot| (slot.is_free() && may_grow) || slot.runner.as_ref().is_some_and(Runner::is_free);
-        let helps =
-            (self.is_near_the_end(runner.run) || !runner.wanted_back.is_empty() || self.slots.iter().any(is_idle))
+        let others_help = || {
+            (self.is_near_the_end(runner.run) || self.slots.iter().any(is_idle))
                 && !self.is_whole(runner.run)
-                && !self.another_has_torn_down(runner);
+                && !self.another_has_torn_down(runner)
+        };
+        let helps = !runner.wanted_back.is_empty() || others_help();
         // A teardown that has just got its answer keeps fixtures for the next test, which is about to begin.
         helps.then_some((current.started_us / 1_000).max(runner.hold_ended_ms) + RECALL_MS)
     }
