@@ -254,6 +254,8 @@ fn failfast_stops_the_package() {
     done.says("5 selected = 1 passed + 3 skipped + 1 failed");
     let last = &module.tasks()["words TestLastHasNoEnd"].end;
     assert_eq!(last, "skipped: not run: TestLogsBehindIt failed, and -failfast is set");
+    // The rerun must not be green without them.
+    module.muster(&["rerun", "last", "--failed"]).exits(1).says("4 of 5 tasks");
 }
 
 /// Go's answer depends on its version.

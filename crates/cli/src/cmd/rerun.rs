@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use muster_proto::v1::{ListTasksRequest, OpenRun, TaskSpec, Verdict};
+use muster_frameworks::go::arguments::SKIPPED_BY_FAIL_FAST;
+use muster_proto::v1::{ListTasksRequest, OpenRun, TaskRow, TaskSpec, Verdict};
 use muster_report::cause::has_cause;
 
 use super::draft::{Draft, Goal};
@@ -72,13 +73,19 @@ async fn tasks_again(reader: &mut Reader, run_id: &str, args: &RerunArgs) -> Res
     let request = ListTasksRequest { run_id: run_id.to_owned(), with_specs: true, ..Default::default() };
     reader
         .each_task(request, |row, spec| {
-            if !(args.failed && row.result().is_green()) && args.cause.as_ref().is_none_or(|id| has_cause(&row, id)) {
+            if !(args.failed && is_done(&row)) && args.cause.as_ref().is_none_or(|id| has_cause(&row, id)) {
                 chosen.extend(spec.map(|spec| (row.index, spec)));
             }
             Ok(())
         })
         .await?;
     Ok(renumbered(chosen))
+}
+
+/// Returns true if `--failed` leaves the task out. A test that Go has not begun after a failure counts as cancelled.
+fn is_done(row: &TaskRow) -> bool {
+    let report = row.attempts.last().and_then(|attempt| attempt.report.as_ref());
+    row.result().is_green() && !report.is_some_and(|report| report.message.ends_with(SKIPPED_BY_FAIL_FAST))
 }
 
 /// Renumbers the tasks. A task waits only for tasks in the new run, because the others have passed.

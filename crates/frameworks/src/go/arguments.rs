@@ -113,6 +113,9 @@ pub fn rewriting(words: &[OsString]) -> Option<&str> {
     })
 }
 
+/// End of the message of a test that was skipped because an earlier one has failed.
+pub const SKIPPED_BY_FAIL_FAST: &str = " failed, and -failfast is set";
+
 /// Returns true for `-failfast` in any of its spellings.
 pub fn is_fail_fast(word: &str) -> bool {
     let flag = flag_of(word).unwrap_or_default();

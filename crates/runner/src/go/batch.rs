@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
+use muster_frameworks::go::arguments::SKIPPED_BY_FAIL_FAST;
 use muster_frameworks::go::cover;
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format, GoNote, GoWrites};
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
@@ -310,7 +311,7 @@ impl<'a> BatchProcess<'a> {
     }
 
     fn skip_rest(&mut self, runner: &mut Runner) -> io::Result<()> {
-        let message = format!("not run: {} failed, and -failfast is set", self.first_failed);
+        let message = format!("not run: {}{SKIPPED_BY_FAIL_FAST}", self.first_failed);
         let mut rest = std::mem::take(self.tests).into_values().peekable();
         while let Some(mut test) = rest.next() {
             test.begin(runner)?;
