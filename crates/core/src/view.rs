@@ -181,7 +181,7 @@ pub fn run_context(run: &Run) -> RunContext {
         runner: options.runner.clone(),
         groups_pinned: options.groups_pinned,
         workspace: options.workspace.clone(),
-        has_failure_limit: options.max_fail > 0,
+        max_fail: options.max_fail,
     }
 }
 

@@ -398,11 +398,9 @@ impl Keeper {
             fail::fail_point!("keeper_after_spool");
             for exited in self.ended.drain(..) {
                 let context = self.contexts.get(&exited.task.unwrap_or_default().run).and_then(Option::as_ref);
-                if context.is_some_and(|context| context.told().has_failure_limit) {
-                    self.unanswered.note(&exited, now.monotonic_ms);
-                }
+                self.unanswered.note(&exited, context.map_or(0, |context| context.told().max_fail), now.monotonic_ms);
                 if exited.reported() == Outcome::Failed {
-                    // It may end the run, and other tests start until the coordinator knows.
+                    // It may end the run, and other workers start tests until the coordinator knows.
                     self.deliver_at_ms = Some(0);
                 }
                 self.link.push(keeper_event::Kind::Exited(exited))?;

@@ -48,6 +48,7 @@ impl Keeper {
             }
             keeper_request::Kind::Forget(forget) => {
                 self.runners.forget(forget.run);
+                self.unanswered.forget(forget.run);
                 let context = self.contexts.remove(&forget.run).flatten();
                 let run_id = context.map(|context| context.told().run_id.clone());
                 if let Some(run_id) = run_id.filter(|run_id| self.runners.has_template(run_id)) {

@@ -209,7 +209,7 @@ fn context_of(run_id: &str, options: &RunOptions) -> RunContext {
         runner: options.runner.clone(),
         groups_pinned: options.groups_pinned,
         workspace: None,
-        has_failure_limit: options.max_fail > 0,
+        max_fail: options.max_fail,
     }
 }
 
