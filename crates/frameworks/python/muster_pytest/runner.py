@@ -367,8 +367,10 @@ class Runner:
         finally:
             self.databases.end()
             self.ports.end()
-        if not self.is_whole:
-            self.unrestored.after_test(self.checks.sequence.last, item.nodeid)
+        sequence = self.checks.sequence
+        if not self.is_whole and self.unrestored.after_test(sequence.last, item.nodeid):
+            # Later tests may need the setting.
+            sequence.board.traces[sequence.last] = 1
 
     def leave(self):
         self.leaving = True

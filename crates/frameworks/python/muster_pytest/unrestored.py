@@ -43,22 +43,25 @@ class Unrestored:
     """One for each runner."""
 
     def __init__(self) -> None:
-        self.original = current()
+        self.original = self.values = current()
         self.last_unchanged = dict.fromkeys(CURES, -1)
         self.last_all_unchanged = -1
         self.changers: dict[str, tuple[int, str]] = {}
 
-    def after_test(self, position: int, nodeid: str) -> None:
+    def after_test(self, position: int, nodeid: str) -> bool:
+        """Returns whether this test has changed a setting."""
         values = current()
+        has_changed, self.values = values != self.values, values
         if values == self.original:
             self.last_all_unchanged, self.changers = max(self.last_all_unchanged, position), {}
-            return
+            return has_changed
         for setting, original, now in zip(CURES, self.original, values):
             if now == original:
                 self.last_unchanged[setting] = max(self.last_unchanged[setting], position)
                 self.changers.pop(setting, None)
             else:
                 self.changers.setdefault(setting, (position, nodeid))
+        return has_changed
 
     def summary(self) -> Summary:
         """Call after the last teardown, because a fixture may change back."""

@@ -39,9 +39,11 @@ class Shop:
 
 SLOW = ("slow", 20, "pass")
 THREAD = "import threading; threading.Thread(target=threading.Event().wait, daemon=True).start()"
+SETTING = "import logging; logging.disable()"
+TRACES = ["import lazy", "shop.KEY = 1", "os.environ['SHOP'] = ''", "request.getfixturevalue('app')", THREAD, SETTING]
 
 
-@pytest.mark.parametrize("trace", ["import lazy", "shop.KEY = 1", "os.environ['SHOP'] = ''", "request.getfixturevalue('app')", THREAD])
+@pytest.mark.parametrize("trace", TRACES)
 def test_quick_tests_and_those_with_traces_run_again(suite, keeper, trace):
     tests = [("first", 0.9, "pass"), SLOW, ("open", 1, f"{trace}; shop.GOODS.append(1)"), ("quick", 0.1, "pass")]
     shop = Shop(suite, keeper, tests, [1])
