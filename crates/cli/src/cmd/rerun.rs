@@ -14,6 +14,7 @@ use crate::args::RerunArgs;
 use crate::args::run::Hosting;
 use crate::exit_code::{CommandResult, Failure};
 use crate::host::Reader;
+use crate::out;
 use crate::workspace::Plan;
 
 pub(crate) async fn rerun(context: &Context, args: &RerunArgs) -> CommandResult {
@@ -37,6 +38,11 @@ pub(crate) async fn rerun(context: &Context, args: &RerunArgs) -> CommandResult 
             }
             None => format!("nothing selected: every task of run {before} passed"),
         }));
+    }
+    if run.partial {
+        out::complain(&format!(
+            "run {before} did not list all its tests, so this rerun lacks some too: use `muster run` for all"
+        ));
     }
     let what = match &args.cause {
         Some(id) => format!("rerun {before} --cause {id}"),

@@ -236,7 +236,9 @@ impl Human {
         let forgiven = ledger.failures() - ledger.failures_that_count();
         if ledger.selected > ledger.passed + ledger.flaky + ledger.skipped + forgiven {
             text.push_str(&format!("in a browser: {}\n", self.hints.open()));
-            text.push_str(&format!("run the rest again: {}\n", style.bold(&self.hints.rerun())));
+            // A rerun cannot know the tests that were never listed.
+            let what = if run.partial { "those that did not pass" } else { "the rest" };
+            text.push_str(&format!("run {what} again: {}\n", style.bold(&self.hints.rerun())));
         }
         text
     }
@@ -264,37 +266,14 @@ impl Human {
         }
         if run.retries_refused > 0 {
             text.push('\n');
-            text.push_str(&self.screen.style.red(&storm(run)));
+            text.push_str(&self.screen.style.red(&ledger::storm(run)));
         }
         if run.suspected > 0 {
             text.push('\n');
-            text.push_str(&doubts(run));
+            text.push_str(&ledger::doubts(run));
         }
         text
     }
-}
-
-/// Returns the message that too many tasks failed to repeat all of them.
-fn storm(run: &RunSummary) -> String {
-    let (refused, retried) = (thousands(run.retries_refused), thousands(run.retried));
-    let selected = thousands(run.ledger.unwrap_or_default().selected);
-    format!(
-        "NO MORE RETRIES: {retried} of {selected} tasks were retried after failures, {refused} more failures were not (--retry-max-percent)"
-    )
-}
-
-/// Describes the outcome of failures that were checked on another worker.
-fn doubts(run: &RunSummary) -> String {
-    let failures =
-        |count: u64| if count == 1 { "1 failure".to_owned() } else { format!("{} failures", thousands(count)) };
-    let mut text = format!("{} checked on another worker", failures(run.suspected));
-    if run.confirmed > 0 {
-        text.push_str(&format!(" · {} confirmed there", thousands(run.confirmed)));
-    }
-    if run.reclassed > 0 {
-        text.push_str(&format!(" · {} blamed on a worker whose circuit was open", failures(run.reclassed)));
-    }
-    text
 }
 
 impl Report for Human {

@@ -2,6 +2,7 @@
 
 use muster_proto::v1::{CancelReason, Ledger, RunSummary, Verdict};
 
+use crate::report::text::thousands;
 use crate::style::Style;
 
 type Paint = fn(Style, &str) -> String;
@@ -83,6 +84,29 @@ pub(crate) fn verdict(run: &RunSummary, style: Style) -> String {
             _ => "cancelled on request",
         }),
     }
+}
+
+/// Returns the message that too many tasks failed to repeat all of them.
+pub(super) fn storm(run: &RunSummary) -> String {
+    let (refused, retried) = (thousands(run.retries_refused), thousands(run.retried));
+    let selected = thousands(run.ledger.unwrap_or_default().selected);
+    format!(
+        "NO MORE RETRIES: {retried} of {selected} tasks were retried after failures, {refused} more failures were not (--retry-max-percent)"
+    )
+}
+
+/// Describes the outcome of failures that were checked on another worker.
+pub(super) fn doubts(run: &RunSummary) -> String {
+    let failures =
+        |count: u64| if count == 1 { "1 failure".to_owned() } else { format!("{} failures", thousands(count)) };
+    let mut text = format!("{} checked on another worker", failures(run.suspected));
+    if run.confirmed > 0 {
+        text.push_str(&format!(" · {} confirmed there", thousands(run.confirmed)));
+    }
+    if run.reclassed > 0 {
+        text.push_str(&format!(" · {} blamed on a worker whose circuit was open", failures(run.reclassed)));
+    }
+    text
 }
 
 #[cfg(test)]
