@@ -133,7 +133,7 @@ pub(crate) struct Policy {
     /// Stop at the first failure, like --max-fail 1
     #[arg(long, conflicts_with = "max_fail")]
     pub(crate) fail_fast: bool,
-    /// Stop after N failures [default: pytest's -x or --maxfail]
+    /// Stop after N failures [default: pytest's -x or --maxfail, Go's -failfast]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) max_fail: Option<u32>,
     /// Time limit for the whole run
