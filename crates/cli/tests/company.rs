@@ -1,5 +1,5 @@
 //! Tests that fail or crash only because of other tests in their process. Alone they pass, but the run must fail, as it
-//! does with the plain tool. The other way round, a test that needs the others must pass after a kill has separated them.
+//! does with the plain tool. The other way round, a test that needs the others must pass after its process has died.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -240,4 +240,56 @@ fn retry_that_does_not_run_its_test_keeps_the_failure() {
         let junit = sandbox.read("project/j.xml");
         assert!(junit.contains("<failure") && junit.contains("broken") && !junit.contains("<skipped"), "{junit}");
     }
+}
+
+const NEEDS_CLOSED: &str = "(t *testing.T) { if !closed { t.Fatal(\"lacks it\") } }\n";
+
+#[test]
+fn go_test_keeps_its_company_after_panics() {
+    let tests = format!(
+        "func TestA(t *testing.T) {{ closed = true }}\nfunc TestB(t *testing.T) {{ panic(\"one\") }}\nfunc TestC{NEEDS_CLOSED}\
+         func TestD(t *testing.T) {{ panic(\"two\") }}\nfunc TestE{NEEDS_CLOSED}"
+    );
+    let Some(done) = go(&Sandbox::new(), &tests, "--confirm-failures off") else { return };
+    done.exits(1).says("5 selected = 3 passed + 2 failed").does_not_say("lacks it");
+}
+
+#[test]
+fn go_test_keeps_its_company_after_a_timeout() {
+    let tests = format!(
+        "func TestA(t *testing.T) {{ closed = true }}\n\
+         func TestB(t *testing.T) {{ pipe, end, _ := os.Pipe(); defer end.Close(); pipe.Read([]byte{{0}}) }}\nfunc TestC{NEEDS_CLOSED}"
+    );
+    for limit in ["--timeout 2s", "-- -timeout 2s"] {
+        let Some(done) = go(&Sandbox::new(), &tests, &format!("--confirm-failures off {limit}")) else { return };
+        done.exits(1).says("3 selected = 2 passed + 1 ").does_not_say("lacks it");
+    }
+}
+
+#[test]
+fn cargo_test_keeps_its_company_after_a_death() {
+    for (death, result) in [("std::process::abort()", "crashed"), ("loop { std::thread::park() }", "timed_out")] {
+        let tests = format!(
+            "#[test] fn a() {{ CLOSED.store(true, SeqCst) }}\n#[test] fn b() {{ {death} }}\n\
+             #[test] fn c() {{ assert!(CLOSED.load(SeqCst)) }}\n#[test] fn d() {{ panic!(\"always\") }}\n"
+        );
+        let done = cargo(&Sandbox::new(), 0, &tests, &format!("--timeout 2s {ONE_THREAD}")).exits(1);
+        done.says(&format!("4 selected = 2 passed + 1 failed + 1 {result}")).says("always");
+    }
+}
+
+#[test]
+fn retry_that_fails_elsewhere_gets_its_company() {
+    let tests = "#[test] fn a() { CLOSED.store(true, SeqCst) }\n#[test] fn b() { assert!(CLOSED.load(SeqCst));\n\
+                 assert!(std::fs::create_dir(\"$NOTED\").is_err()) }\n";
+    cargo(&Sandbox::new(), 0, tests, &format!("--retries 1 {ONE_THREAD}")).exits(0).says("1 passed + 1 flaky");
+}
+
+#[test]
+fn retry_with_the_same_failure_repeats_no_other_test() {
+    let tests = "#[test] fn a() { if std::fs::create_dir(\"$NOTED\").is_err() { std::fs::write(\"$NOTED/again\", \"\"); } }\n\
+                 #[test] fn b() { panic!(\"always\") }\n";
+    let sandbox = Sandbox::new();
+    cargo(&sandbox, 0, tests, &format!("--retries 2 {ONE_THREAD}")).exits(1).says("1 passed + 1 failed");
+    assert!(!sandbox.path("noted/again").exists());
 }

@@ -34,6 +34,8 @@ pub(crate) struct Runner {
     pub(crate) slots: usize,
     /// Set while a batch runs with companions.
     pub(crate) company: Option<Company>,
+    /// True if a process of this batch has died, and the remaining tests run in another one.
+    pub(crate) has_restarted: bool,
 }
 
 impl Runner {
@@ -69,6 +71,7 @@ impl Runner {
     /// relevant part to the test's output.
     pub(crate) fn ended(&mut self, mut result: TestResult) -> io::Result<()> {
         (result.stdio_bytes, result.stdio_other) = (Some(self.printed.told()), true);
+        result.restarted = self.has_restarted;
         // The keeper would count the time that the test waited in its batch.
         result.wall_us.get_or_insert(0);
         let message = match &mut self.company {
@@ -101,6 +104,7 @@ pub(crate) fn with_keeper() -> (Runner, tempfile::TempDir, std::os::unix::net::U
     let path = dir.path().join("printed");
     std::fs::write(&path, "").expect("writable");
     let printed = Printed::open(&path).expect("it is there");
-    let runner = Runner { link: Link::of(ours), printed, dir: dir.path().to_owned(), id: 1, slots: 2, company: None };
+    let (link, path) = (Link::of(ours), dir.path().to_owned());
+    let runner = Runner { link, printed, dir: path, id: 1, slots: 2, company: None, has_restarted: false };
     (runner, dir, keepers)
 }

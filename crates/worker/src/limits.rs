@@ -167,6 +167,8 @@ pub(crate) const STUCK_TESTS_MAX: u32 = 2;
 pub(crate) const IN_USE_BYTES_MAX: u64 = 64 << 10;
 /// Most checks of one test after a kill. The tests of a check may kill it each time, as by running out of memory.
 pub(crate) const COMPANY_CHECKS_MAX: u32 = 3;
+/// Most tests of a program that are checked after its own crash or timeout, or as retries. Each may cost a process.
+pub(crate) const CHECKED_TESTS_MAX: usize = 100;
 /// Number of runners of a suite for each slot, after which one is replaced only if it is [`SUITE_TURN_MS`] old.
 pub(crate) const QUICK_RENEWALS_PER_SLOT: usize = 8;
 /// Time that tests wait for their run to be cancelled after the framework has ended its session. After that they are

@@ -167,6 +167,9 @@ pub struct TestResult {
     /// Later output of the runner does not belong to this test.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stdio_other: bool,
+    /// An earlier test of its batch has ended the process that they were to share.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub restarted: bool,
     /// The test failed without the tests that are listed before it. It must run once more, after them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub doubtful: bool,

@@ -289,7 +289,8 @@ impl<'a> BatchProcess<'a> {
         }
         covered?;
         let running = self.tests.values().filter(|test| test.is_running()).count();
-        if running > 0 && self.death.as_deref().is_some_and(|death| death.contains(TIMED_OUT)) {
+        let has_timed_out = self.death.as_deref().is_some_and(|death| death.contains(TIMED_OUT));
+        if running > 0 && has_timed_out {
             self.in_flight_timed_out(runner)?;
         } else if running > 0 && !self.panicked {
             self.in_flight_crashed(runner, end, running > 1)?;
@@ -301,6 +302,8 @@ impl<'a> BatchProcess<'a> {
         if self.stops() {
             return self.skip_rest(runner);
         }
+        // After a check that was too long for -timeout, another one would be so too.
+        runner.has_restarted |= !(has_timed_out && runner.company.is_some());
         self.tests.values_mut().for_each(Test::again);
         Ok(())
     }

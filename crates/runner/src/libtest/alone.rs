@@ -15,6 +15,8 @@ use crate::child::{End, Process};
 use crate::limits::{TAIL_BYTES_MAX, TRIM_BYTES_MAX};
 use crate::runner::Runner;
 
+const SECOND_RUN: &[u8] = b"[this is from a second run, alone: the test harness died before it printed the first]\n";
+
 /// Source for the outcome of a test without a log.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Judged {
@@ -93,7 +95,8 @@ pub(super) fn failed_again(
     let since = Instant::now();
     let again = run(runner, program, item, judged, Some(time_max))?;
     if again.outcome == Outcome::Failed {
-        return Ok(again);
+        results::add_output(item, SECOND_RUN)?;
+        return Ok(TestResult { output_bytes: results::bytes_of(item), ..again });
     }
     let what = if since.elapsed() < time_max { "it did not fail" } else { "it did not end" };
     let message = format!("failed among other tests in a process that died; run again for its output, {what}");

@@ -208,6 +208,7 @@ impl<'a> BatchProcess<'a> {
             self.tell_crashed(runner, &item, end, own)?;
         }
         runner.printed.account(until);
+        runner.has_restarted |= !self.waiting.is_empty();
         Ok(Over::Whole)
     }
 

@@ -88,6 +88,9 @@ impl Keeper {
         let (code, signal) = process.root_status();
         let how = how_it_ended(process);
         let is_doubtful = process.cause() == StopCause::Unspecified && self.note_death(&runner, signal);
+        if process.cause() != StopCause::Unspecified {
+            self.note_stop(&runner);
+        }
         let awaits_hang_check = process.cause() == StopCause::Timeout && self.note_hang(&runner);
         let (told, in_flight): (Vec<Current>, Vec<Current>) =
             std::mem::take(&mut runner.current).into_iter().partition(|current| current.told.is_some());

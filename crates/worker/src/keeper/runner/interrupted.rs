@@ -1,5 +1,5 @@
-//! Programs whose process was killed from outside. Their remaining tests lack what the earlier ones had left in it, so a
-//! failure or a skip is checked among those.
+//! Programs whose process ended before their last test. The remaining tests lack what the earlier ones had left in it,
+//! and so do retries. So a failure or a skip is checked among those.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,18 +12,23 @@ use super::super::state::Keeper;
 use super::pick::program_of;
 use super::process::{Runner, held_by};
 use super::waiting::run_of;
-use crate::limits::COMPANY_CHECKS_MAX;
+use crate::limits::{CHECKED_TESTS_MAX, COMPANY_CHECKS_MAX};
 
 #[derive(Default)]
 struct Program {
     /// Names of the last tests that passed, were killed, or wait for their check. Later tests may need any of them.
     company: VecDeque<String>,
     bytes: usize,
-    is_interrupted: bool,
+    /// True after a kill from outside.
+    was_killed: bool,
+    /// True after muster has stopped its process, as at the time limit of a test.
+    was_stopped: bool,
     /// Number of kills of each test that has not passed since.
     kills: BTreeMap<String, u32>,
     /// Number of checks of each test.
     checks: BTreeMap<String, u32>,
+    /// File and line of each failure that was reported.
+    failures: BTreeMap<String, (String, u32)>,
 }
 
 impl Program {
@@ -37,13 +42,26 @@ impl Program {
 
     fn note_pass(&mut self, name: String) {
         self.kills.remove(&name);
+        self.failures.remove(&name);
         self.add(name);
     }
 
     fn note_kill(&mut self, name: String) {
-        self.is_interrupted = true;
+        self.was_killed = true;
         *self.kills.entry(name.clone()).or_default() += 1;
         self.add(name);
+    }
+
+    /// Returns true if this failure or skip may come from the lack of earlier tests.
+    fn doubts(&self, name: &str, result: &TestResult, was_checked: bool) -> bool {
+        let is_apart = match self.failures.get(name) {
+            // Most retries fail in the same place, and are not worth repeating the program.
+            Some((file, line)) => (file, *line) != (&result.file, result.line),
+            None => result.restarted || self.was_stopped,
+        };
+        let has_room = self.checks.len() < CHECKED_TESTS_MAX || self.checks.contains_key(name);
+        let is_worth_it = result.outcome == Outcome::Failed && is_apart && has_room;
+        if was_checked { is_worth_it && result.restarted } else { is_worth_it || self.was_killed }
     }
 
     /// Returns the tests to check a failure with; `None` if there is no check.
@@ -53,7 +71,9 @@ impl Program {
         // A killed test may be the cause of its kill, and would end every check.
         let kills_max = u32::from(*checks == 1);
         let is_safe = |other: &&String| self.kills.get(*other).is_none_or(|kills| *kills <= kills_max);
-        let company: Vec<String> = self.company.iter().filter(is_safe).cloned().collect();
+        // So would a test that has panicked.
+        let sound = self.company.iter().filter(|other| !self.failures.contains_key(*other));
+        let company: Vec<String> = sound.filter(is_safe).cloned().collect();
         if *checks > COMPANY_CHECKS_MAX || company.is_empty() {
             return None;
         }
@@ -76,7 +96,7 @@ impl Interrupted {
         if !start.confirms && !start.company.is_empty() {
             let names = std::mem::take(&mut start.company);
             let program = self.of(start);
-            program.is_interrupted = true;
+            program.was_killed = true;
             // The nearest ones come first, and are dropped last.
             names.into_iter().rev().for_each(|name| program.add(name));
         }
@@ -95,12 +115,24 @@ impl Keeper {
     /// Notes that this runner was killed.
     pub(super) fn note_kill(&mut self, runner: &Runner) {
         let Some(program) = held_by(runner).next().and_then(|start| self.shared_program(start)) else { return };
-        program.is_interrupted = true;
+        program.was_killed = true;
         runner.current.iter().for_each(|current| program.note_kill(name_of(&current.start)));
     }
 
+    /// Notes that muster has stopped this runner.
+    pub(super) fn note_stop(&mut self, runner: &Runner) {
+        if let Some(program) = held_by(runner).next().and_then(|start| self.shared_program(start)) {
+            program.was_stopped = true;
+        }
+    }
+
     /// Notes the result of a test. Returns the tests to check it with, if it may have failed for lack of them.
-    pub(super) fn lacking_company(&mut self, start: &Start, result: &TestResult) -> Option<Vec<String>> {
+    pub(super) fn lacking_company(
+        &mut self,
+        start: &Start,
+        result: &TestResult,
+        was_checked: bool,
+    ) -> Option<Vec<String>> {
         // The failure of a suspect explains a crash, which a later pass must not undo.
         let is_final = start.confirms || result.after_tests || self.runners.suspects.has_crash(start);
         // Rust's tests are ignored by an attribute, but those of Go may skip themselves for lack of another one.
@@ -111,8 +143,14 @@ impl Keeper {
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
             Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
             Outcome::Skipped if !skips_itself => {}
-            Outcome::Failed | Outcome::Skipped if program.is_interrupted && !is_final => {
-                return program.check(name_of(start));
+            Outcome::Failed | Outcome::Skipped => {
+                let name = name_of(start);
+                let is_doubted = !is_final && program.doubts(&name, result, was_checked);
+                let company = is_doubted.then(|| program.check(name.clone())).flatten();
+                if company.is_none() && result.outcome == Outcome::Failed {
+                    program.failures.insert(name, (result.file.clone(), result.line));
+                }
+                return company;
             }
             _ => {}
         }
@@ -138,5 +176,18 @@ mod tests {
         assert_eq!(program.check("fails".into()).expect("a check"), ["sound", "once"]);
         assert_eq!(program.check("fails".into()).expect("a check"), ["sound", "fails"]);
         assert!((0..COMPANY_CHECKS_MAX).any(|_| program.check("fails".into()).is_none()));
+    }
+
+    #[test]
+    fn only_a_kill_allows_any_number_of_checks() {
+        let mut program = Program::default();
+        program.note_pass("sound".into());
+        let result = TestResult { outcome: Outcome::Failed, restarted: true, ..TestResult::default() };
+        for name in (0..CHECKED_TESTS_MAX).map(|number| number.to_string()) {
+            assert!(program.doubts(&name, &result, false) && program.check(name).is_some());
+        }
+        assert!(program.doubts("0", &result, true) && !program.doubts("more", &result, false));
+        program.note_kill("killed".into());
+        assert!(program.doubts("more", &result, false));
     }
 }

@@ -315,8 +315,8 @@ impl Keeper {
 
     /// Records the result of a test, unless it must run again among other tests or alone.
     fn settle(&mut self, slot_number: usize, current: Current, result: &TestResult, was_checked: bool) {
-        let company = self.lacking_company(&current.start, result);
-        if let Some(company) = company.filter(|_| !was_checked && !current.revoked) {
+        let company = self.lacking_company(&current.start, result, was_checked);
+        if let Some(company) = company.filter(|_| !current.revoked) {
             let mut start = Start { company, ..current.start };
             self.check_in_order(&mut start);
             return self.queue.push_back(start);
