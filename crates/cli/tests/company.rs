@@ -293,3 +293,12 @@ fn retry_with_the_same_failure_repeats_no_other_test() {
     cargo(&sandbox, 0, tests, &format!("--retries 2 {ONE_THREAD}")).exits(1).says("1 passed + 1 failed");
     assert!(!sandbox.path("noted/again").exists());
 }
+
+#[test]
+fn second_worker_does_not_replace_the_failure() {
+    let tests = "func TestA(t *testing.T) { closed = true }\n\
+                 func TestB(t *testing.T) { if !closed { panic(\"lacks it\") }\nt.Fatal(\"wrong\") }\n\
+                 func TestC(t *testing.T) { if !closed { os.Exit(3) }\nif os.Mkdir(\"$NOTED\", 0700) == nil { t.Fail() } }\n";
+    let Some(done) = go(&Sandbox::new(), tests, "") else { return };
+    done.exits(1).says("3 selected = 1 passed + 1 flaky + 1 failed").says("wrong").does_not_say("lacks it");
+}

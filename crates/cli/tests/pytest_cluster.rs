@@ -91,6 +91,20 @@ fn failure_is_confirmed_after_an_earlier_file() {
     assert_eq!(looked.len(), 3);
 }
 
+/// Without the first file, the second worker would confirm another failure.
+#[test]
+fn other_failure_is_no_confirmation() {
+    let head = "import os, pytest\npytestmark = pytest.mark.xdist_group('shop')\n";
+    let opens = format!("{head}def test_opens(): os.environ['SHOP'] = 'open'\n");
+    let once = format!(
+        "{head}def test_once():\n    open('$NOTED', 'a').write('ran\\n')\n    assert 'SHOP' in os.environ\n    \
+         if not os.path.exists('$NOTED.dir'): assert os.mkdir('$NOTED.dir')\n"
+    );
+    let files = [("test_a.py".into(), opens.as_str()), ("test_b.py".into(), once.as_str())];
+    let Some(ran) = run(&files, "2 selected = 1 passed + 1 flaky") else { return };
+    assert_eq!(ran.len(), 3);
+}
+
 #[test]
 fn pass_after_the_earlier_file_is_flaky() {
     let head = "import os, pytest\npytestmark = pytest.mark.xdist_group('shop')\n";

@@ -22,6 +22,13 @@ pub(crate) fn is_own_crash(attempt: &Attempt) -> bool {
     outcome_of(attempt) == Outcome::Crashed && attempt.report.as_ref().is_some_and(|report| report.signal != SIGKILL)
 }
 
+/// Returns `FILE:LINE` of the last attempt's failure. An attempt that fails in another place may lack other tests.
+pub(crate) fn failed_at(task: &Task) -> Option<String> {
+    let failed = task.attempts().last().filter(|attempt| outcome_of(attempt) == Outcome::Failed)?;
+    let detail = failed.report.as_ref()?.detail.as_ref();
+    Some(detail.map_or_else(|| ":0".to_owned(), |detail| format!("{}:{}", detail.file, detail.line)))
+}
+
 /// Returns the names of the run's tests that share a process with this one, and its own, in listed order. Of a large
 /// program, the nearest ones are named, and earlier ones first. Empty if there are no others.
 pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {

@@ -34,7 +34,7 @@ impl Keeper {
     /// Makes an attempt such a check.
     pub(super) fn check_death(&mut self, start: &mut Start) {
         // The check includes the files that may have caused the death, so its pass is final.
-        (start.isolate, start.confirms, start.has_passed) = (true, true, true);
+        (start.isolate, start.confirms, start.needs_more) = (true, true, true);
         self.run_alone(run_of(start), start.token);
     }
 }

@@ -92,7 +92,7 @@ impl Keeper {
     fn are_checked_together(&self, one: &Start, other: &Start) -> bool {
         let check_of = |start: &Start| self.runners.doubtful.get(&(run_of(start), start.token));
         let both = check_of(one).zip(check_of(other)).filter(|_| run_of(one) == run_of(other));
-        let is_alike = scope_of(one) == scope_of(other) && one.has_passed == other.has_passed;
+        let is_alike = scope_of(one) == scope_of(other) && one.needs_more == other.needs_more;
         both.is_some_and(|(a, b)| a.runs_later_tests == b.runs_later_tests && ((a.shared && b.shared) || is_alike))
     }
 

@@ -178,7 +178,7 @@ impl Keeper {
                 let traceparent = self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start));
                 let (token, item, confirms) = (start.token, start.item.clone(), start.confirms);
                 let settled = self.runners.checked.is_settled(start);
-                let earlier_files = if start.has_passed { start.earlier_files.clone() } else { Vec::new() };
+                let earlier_files = if start.needs_more { start.earlier_files.clone() } else { Vec::new() };
                 Item {
                     token,
                     item,

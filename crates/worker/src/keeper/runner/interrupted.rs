@@ -1,7 +1,7 @@
 //! Programs whose process ended before their last test. The remaining tests lack what the earlier ones had left in it,
 //! and so do retries. So a failure or a skip is checked among those.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use muster_frameworks::programs;
 use muster_frameworks::runner_protocol::{Outcome, TestResult};
@@ -27,8 +27,8 @@ struct Program {
     kills: BTreeMap<String, u32>,
     /// Number of checks of each test.
     checks: BTreeMap<String, u32>,
-    /// File and line of each failure that was reported.
-    failures: BTreeMap<String, (String, u32)>,
+    /// Tests whose failure was reported.
+    failed: BTreeSet<String>,
 }
 
 impl Program {
@@ -42,7 +42,7 @@ impl Program {
 
     fn note_pass(&mut self, name: String) {
         self.kills.remove(&name);
-        self.failures.remove(&name);
+        self.failed.remove(&name);
         self.add(name);
     }
 
@@ -53,13 +53,11 @@ impl Program {
     }
 
     /// Returns true if this failure or skip may come from the lack of earlier tests.
-    fn doubts(&self, name: &str, result: &TestResult, was_checked: bool) -> bool {
-        let is_apart = match self.failures.get(name) {
-            // Most retries fail in the same place, and are not worth repeating the program.
-            Some((file, line)) => (file, *line) != (&result.file, result.line),
-            None => result.restarted || self.was_stopped,
-        };
-        let has_room = self.checks.len() < CHECKED_TESTS_MAX || self.checks.contains_key(name);
+    fn doubts(&self, start: &Start, result: &TestResult, was_checked: bool) -> bool {
+        // Most retries fail in the same place, and are not worth repeating the program.
+        let is_retry = !start.failed_at.is_empty();
+        let is_apart = if is_retry { fails_elsewhere(start, result) } else { result.restarted || self.was_stopped };
+        let has_room = self.checks.len() < CHECKED_TESTS_MAX || self.checks.contains_key(&name_of(start));
         let is_worth_it = result.outcome == Outcome::Failed && is_apart && has_room;
         if was_checked { is_worth_it && result.restarted } else { is_worth_it || self.was_killed }
     }
@@ -72,7 +70,7 @@ impl Program {
         let kills_max = u32::from(*checks == 1);
         let is_safe = |other: &&String| self.kills.get(*other).is_none_or(|kills| *kills <= kills_max);
         // So would a test that has panicked.
-        let sound = self.company.iter().filter(|other| !self.failures.contains_key(*other));
+        let sound = self.company.iter().filter(|other| !self.failed.contains(*other));
         let company: Vec<String> = sound.filter(is_safe).cloned().collect();
         if *checks > COMPANY_CHECKS_MAX || company.is_empty() {
             return None;
@@ -145,16 +143,25 @@ impl Keeper {
             Outcome::Skipped if !skips_itself => {}
             Outcome::Failed | Outcome::Skipped => {
                 let name = name_of(start);
-                let is_doubted = !is_final && program.doubts(&name, result, was_checked);
+                let is_doubted = !is_final && program.doubts(start, result, was_checked);
                 let company = is_doubted.then(|| program.check(name.clone())).flatten();
                 if company.is_none() && result.outcome == Outcome::Failed {
-                    program.failures.insert(name, (result.file.clone(), result.line));
+                    program.failed.insert(name);
                 }
                 return company;
             }
             _ => {}
         }
         None
+    }
+}
+
+/// Returns true if a test that has failed before now fails in another place, or crashes.
+pub(super) fn fails_elsewhere(start: &Start, result: &TestResult) -> bool {
+    match result.outcome {
+        _ if start.failed_at.is_empty() => false,
+        Outcome::Failed => start.failed_at != format!("{}:{}", result.file, result.line),
+        outcome => outcome == Outcome::Crashed,
     }
 }
 
@@ -183,11 +190,12 @@ mod tests {
         let mut program = Program::default();
         program.note_pass("sound".into());
         let result = TestResult { outcome: Outcome::Failed, restarted: true, ..TestResult::default() };
+        let test = |name: &str| Start { item: format!("program {name}"), ..Start::default() };
         for name in (0..CHECKED_TESTS_MAX).map(|number| number.to_string()) {
-            assert!(program.doubts(&name, &result, false) && program.check(name).is_some());
+            assert!(program.doubts(&test(&name), &result, false) && program.check(name).is_some());
         }
-        assert!(program.doubts("0", &result, true) && !program.doubts("more", &result, false));
+        assert!(program.doubts(&test("0"), &result, true) && !program.doubts(&test("more"), &result, false));
         program.note_kill("killed".into());
-        assert!(program.doubts("more", &result, false));
+        assert!(program.doubts(&test("more"), &result, false));
     }
 }

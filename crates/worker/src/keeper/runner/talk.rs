@@ -8,6 +8,7 @@ use muster_proto::v1::{KeeperStarted, Start, StopCause, keeper_event};
 use super::super::attempt::{Attempt, not_started};
 use super::super::complain;
 use super::super::state::{Keeper, Now};
+use super::interrupted::fails_elsewhere;
 use super::order::Check;
 use super::pick::program_of;
 use super::process::{CanWait, Current, Opening, Origin, Runner, Stage};
@@ -326,14 +327,15 @@ impl Keeper {
         let result = blamed.as_ref().unwrap_or(result);
         let is_green = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
         let may_widen =
-            !current.start.has_passed && !current.start.earlier_files.is_empty() && !self.is_whole(task.run);
-        let needs_check = current.start.confirms && is_green && (!was_checked || may_widen);
+            !current.start.needs_more && !current.start.earlier_files.is_empty() && !self.is_whole(task.run);
+        let differs = is_green || fails_elsewhere(&current.start, result);
+        let needs_check = current.start.confirms && differs && (!was_checked || may_widen);
         // A suspect stays on this worker, because only this keeper knows the other suspects.
         if !current.revoked && (needs_check || !result.crash.is_empty()) {
             self.drop_printed(slot_number, result);
             let mut start = Start { isolate: true, ..current.start };
             if needs_check {
-                start.has_passed = true;
+                start.needs_more = true;
                 self.check_in_order(&mut start);
             }
             return self.queue.push_back(start);
