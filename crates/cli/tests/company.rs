@@ -302,3 +302,18 @@ fn second_worker_does_not_replace_the_failure() {
     let Some(done) = go(&Sandbox::new(), tests, "") else { return };
     done.exits(1).says("3 selected = 1 passed + 1 flaky + 1 failed").says("wrong").does_not_say("lacks it");
 }
+
+#[test]
+fn retry_of_a_crash_does_not_replace_it() {
+    let tests = "#[test] fn a() { CLOSED.store(true, SeqCst) }\n#[test] fn b() { assert!(CLOSED.load(SeqCst)); std::process::abort() }\n";
+    cargo(&Sandbox::new(), 0, tests, ONE_THREAD).exits(1).says("2 selected = 1 passed + 1 crashed");
+}
+
+#[test]
+fn second_worker_gets_past_tests_that_end_the_process() {
+    let tests = "func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) { panic(\"one\") }\n\
+                 func TestC(t *testing.T) { os.Exit(3) }\n\
+                 func TestD(t *testing.T) { if !closed { t.Fatal(\"lacks it\") }\nt.Fatal(\"wrong\") }\n";
+    let Some(done) = go(&Sandbox::new(), tests, "") else { return };
+    done.exits(1).says("4 selected = 1 passed + 2 failed + 1 crashed").says("wrong").does_not_say("lacks it");
+}

@@ -22,15 +22,23 @@ pub(crate) fn is_own_crash(attempt: &Attempt) -> bool {
     outcome_of(attempt) == Outcome::Crashed && attempt.report.as_ref().is_some_and(|report| report.signal != SIGKILL)
 }
 
-/// Returns `FILE:LINE` of the last attempt's failure. An attempt that fails in another place may lack other tests.
-pub(crate) fn failed_at(task: &Task) -> Option<String> {
-    let failed = task.attempts().last().filter(|attempt| outcome_of(attempt) == Outcome::Failed)?;
-    let detail = failed.report.as_ref()?.detail.as_ref();
+/// Returns how the last attempt has failed: `FILE:LINE`, or `died`. One that fails otherwise may lack other tests.
+pub(crate) fn last_failure(task: &Task) -> Option<String> {
+    let last = task.attempts().last()?;
+    if has_ended_process(last) {
+        return Some("died".to_owned());
+    }
+    let detail = last.report.as_ref().filter(|_| outcome_of(last) == Outcome::Failed)?.detail.as_ref();
     Some(detail.map_or_else(|| ":0".to_owned(), |detail| format!("{}:{}", detail.file, detail.line)))
 }
 
+fn has_ended_process(attempt: &Attempt) -> bool {
+    is_own_crash(attempt) || outcome_of(attempt) == Outcome::TimedOut
+}
+
 /// Returns the names of the run's tests that share a process with this one, and its own, in listed order. Of a large
-/// program, the nearest ones are named, and earlier ones first. Empty if there are no others.
+/// program, the nearest ones are named, and earlier ones first. Empty if there are no others. Tests that would end the
+/// process are left out.
 pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {
     let Some((program, own)) = item.split_once(' ') else { return Vec::new() };
     if !runs_together(run, program) {
@@ -38,15 +46,17 @@ pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {
     }
     let mut bytes = 0;
     let mut name = |index: u32| {
-        let item = run.task(index)?.spec().item;
+        let task = run.task(index)?;
+        let item = task.spec().item;
         let (_, name) = item.split_once(' ').filter(|(of, _)| *of == program)?;
         bytes += name.len();
-        (bytes <= COMPANY_BYTES_MAX).then(|| name.to_owned())
+        let is_sound = !task.attempts().last().is_some_and(has_ended_process);
+        (bytes <= COMPANY_BYTES_MAX).then(|| is_sound.then(|| name.to_owned()))
     };
-    let mut names: Vec<String> = (0..index).rev().map_while(&mut name).collect();
+    let mut names: Vec<String> = (0..index).rev().map_while(&mut name).flatten().collect();
     names.reverse();
     names.push(own.to_owned());
-    names.extend((index + 1..u32::MAX).map_while(&mut name));
+    names.extend((index + 1..u32::MAX).map_while(&mut name).flatten());
     if names.len() > 1 { names } else { Vec::new() }
 }
 

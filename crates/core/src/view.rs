@@ -132,7 +132,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         false => company::before_loss(run, at.index, task, &spec.item),
     };
     let confirms = is_doubted && (run.is_suite() || !company.is_empty());
-    let failed_at = company::failed_at(task).filter(|_| !spec.item.is_empty()).unwrap_or_default();
+    let last_failure = company::last_failure(task).filter(|_| !spec.item.is_empty()).unwrap_or_default();
     Some(LeaseMessage {
         task: Some(at),
         token: held.token,
@@ -150,7 +150,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         has_locks: spec.exclusive || !spec.locks.is_empty(),
         confirms,
         has_crashed: confirms && task.attempts().last().is_some_and(company::is_own_crash),
-        failed_at,
+        last_failure,
         company,
         earlier_files: if is_doubted && run.is_suite() {
             company::earlier_files(run, at.index, task)

@@ -1,4 +1,4 @@
-//! Runs tests that passed alone once more, among the other tests of their program. Those companions already have their
+//! Runs tests once more, among the other tests of their program. Those companions already have their
 //! results, so the keeper only learns that they make progress.
 
 use std::collections::BTreeMap;
@@ -8,13 +8,25 @@ use std::path::{Path, PathBuf};
 
 use muster_frameworks::runner_protocol::{Item, Outcome, RunnerMessage, TestResult};
 
+use crate::limits::COMPANY_REPEATS_MAX;
+
 /// Bit that marks the tokens of companions. No lease has it.
 const COMPANION_BIT: u64 = 1 << 63;
 
 /// A batch with companions.
+#[derive(Default)]
 pub(crate) struct Company {
     /// Directory for the output of companions.
     dir: PathBuf,
+    program: String,
+    /// Names of the tests that have no result in this batch yet, by token.
+    open: BTreeMap<u64, String>,
+    /// Names of the tests that have passed in the current process.
+    sound: Vec<String>,
+    /// Number of companions so far.
+    count: u64,
+    /// Number of processes that have repeated the tests of a dead one.
+    repeats: u32,
     /// Results of tests that passed. They wait for the end of the program, which may still fail.
     passed: Vec<TestResult>,
     /// A failure of the program after its tests, if a companion happened to end last.
@@ -35,16 +47,31 @@ impl Company {
             gone(fs::remove_file(&item.output))?;
         }
         let mut own: BTreeMap<String, Item> = items.into_iter().map(|item| (item.name().to_owned(), item)).collect();
-        let companion = |name: &str, number: u64| Item {
-            token: COMPANION_BIT | number,
-            item: format!("{program} {name}"),
-            output: dir.join(number.to_string()).to_string_lossy().into_owned(),
-            ..Item::default()
-        };
-        let listed = names.iter().zip(0..).map(|(name, at)| own.remove(name).unwrap_or_else(|| companion(name, at)));
+        let mut company = Self { dir: dir.to_owned(), program: program.to_owned(), ..Self::default() };
+        company.open.extend(own.iter().map(|(name, item)| (item.token, name.clone())));
+        let listed = names.iter().map(|name| own.remove(name).unwrap_or_else(|| company.companion(name)));
         let mut all: Vec<Item> = listed.collect();
         all.extend(own.into_values());
-        Ok((Self { dir: dir.to_owned(), passed: Vec::new(), after_tests: None }, all))
+        Ok((company, all))
+    }
+
+    fn companion(&mut self, name: &str) -> Item {
+        self.count += 1;
+        let token = COMPANION_BIT | self.count;
+        self.open.insert(token, name.to_owned());
+        let output = self.dir.join(self.count.to_string()).to_string_lossy().into_owned();
+        Item { token, item: format!("{} {name}", self.program), output, ..Item::default() }
+    }
+
+    /// Returns the tests that have passed in a process that has died. The remaining tests may need them in the next one.
+    pub(crate) fn after_death(&mut self) -> Vec<Item> {
+        let sound = std::mem::take(&mut self.sound);
+        let has_own_test = self.open.keys().any(|token| token & COMPANION_BIT == 0);
+        if !has_own_test || self.repeats == COMPANY_REPEATS_MAX {
+            return Vec::new();
+        }
+        self.repeats += 1;
+        sound.iter().map(|name| self.companion(name)).collect()
     }
 
     /// Returns the message for the start of a test.
@@ -54,6 +81,9 @@ impl Company {
 
     /// Returns the message for the result of a test.
     pub(crate) fn ended(&mut self, mut result: TestResult) -> RunnerMessage {
+        if !result.more {
+            self.sound.extend(self.open.remove(&result.token).filter(|_| result.outcome == Outcome::Passed));
+        }
         if result.token & COMPANION_BIT != 0 {
             if result.after_tests {
                 self.after_tests = Some(result);

@@ -81,3 +81,5 @@ const _: () = {
     assert!(LIST_LOOK.as_millis() < LIST_DRAIN.as_millis());
     assert!(HELD_BYTES_MAX >= READ_BYTES && (HELD_BYTES_MAX as u64) < OUTPUT_BYTES_MAX);
 };
+/// Number of times that a check begins again after a test has ended its process. Each time repeats the earlier tests.
+pub(crate) const COMPANY_REPEATS_MAX: u32 = 3;

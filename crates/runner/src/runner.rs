@@ -81,6 +81,12 @@ impl Runner {
         self.link.say(&message)
     }
 
+    /// Notes that a process has died before its last test. Returns the tests that the next one repeats.
+    pub(crate) fn restart(&mut self) -> Vec<Item> {
+        self.has_restarted = true;
+        self.company.as_mut().map(Company::after_death).unwrap_or_default()
+    }
+
     /// Returns true if the keeper has sent an unrequested message. With it, the keeper ends what runs.
     pub(crate) fn is_told(&self) -> io::Result<bool> {
         let mut fds = [PollFd::from_borrowed_fd(self.link.fd(), PollFlags::IN)];

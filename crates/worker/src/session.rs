@@ -310,7 +310,7 @@ impl<'a> Session<'a> {
             earlier_files: lease.earlier_files,
             needs_more: false,
             has_crashed: lease.has_crashed,
-            failed_at: lease.failed_at,
+            last_failure: lease.last_failure,
             has_locks: lease.has_locks,
             has_amounts: !lease.holds.is_empty(),
             expected_us: lease.expected_us,

@@ -302,9 +302,11 @@ impl<'a> BatchProcess<'a> {
         if self.stops() {
             return self.skip_rest(runner);
         }
-        // After a check that was too long for -timeout, another one would be so too.
-        runner.has_restarted |= !(has_timed_out && runner.company.is_some());
         self.tests.values_mut().for_each(Test::again);
+        // Tests that were too long for -timeout would be so again.
+        for item in runner.restart().into_iter().filter(|_| !has_timed_out) {
+            self.tests.insert(item.name().to_owned(), Test::new(item, false));
+        }
         Ok(())
     }
 

@@ -208,7 +208,9 @@ impl<'a> BatchProcess<'a> {
             self.tell_crashed(runner, &item, end, own)?;
         }
         runner.printed.account(until);
-        runner.has_restarted |= !self.waiting.is_empty();
+        if !self.waiting.is_empty() {
+            self.waiting.extend(runner.restart().into_iter().map(|item| (item.name().to_owned(), item)));
+        }
         Ok(Over::Whole)
     }
 

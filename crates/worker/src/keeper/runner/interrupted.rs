@@ -1,7 +1,7 @@
 //! Programs whose process ended before their last test. The remaining tests lack what the earlier ones had left in it,
 //! and so do retries. So a failure or a skip is checked among those.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use muster_frameworks::programs;
 use muster_frameworks::runner_protocol::{Outcome, TestResult};
@@ -27,8 +27,6 @@ struct Program {
     kills: BTreeMap<String, u32>,
     /// Number of checks of each test.
     checks: BTreeMap<String, u32>,
-    /// Tests whose failure was reported.
-    failed: BTreeSet<String>,
 }
 
 impl Program {
@@ -42,7 +40,6 @@ impl Program {
 
     fn note_pass(&mut self, name: String) {
         self.kills.remove(&name);
-        self.failed.remove(&name);
         self.add(name);
     }
 
@@ -53,13 +50,12 @@ impl Program {
     }
 
     /// Returns true if this failure or skip may come from the lack of earlier tests.
-    fn doubts(&self, start: &Start, result: &TestResult, was_checked: bool) -> bool {
+    fn doubts(&self, start: &Start, result: &TestResult) -> bool {
         // Most retries fail in the same place, and are not worth repeating the program.
-        let is_retry = !start.failed_at.is_empty();
-        let is_apart = if is_retry { fails_elsewhere(start, result) } else { result.restarted || self.was_stopped };
+        let is_retry = !start.last_failure.is_empty();
+        let is_apart = if is_retry { fails_otherwise(start, result) } else { result.restarted || self.was_stopped };
         let has_room = self.checks.len() < CHECKED_TESTS_MAX || self.checks.contains_key(&name_of(start));
-        let is_worth_it = result.outcome == Outcome::Failed && is_apart && has_room;
-        if was_checked { is_worth_it && result.restarted } else { is_worth_it || self.was_killed }
+        self.was_killed || (result.outcome == Outcome::Failed && is_apart && has_room)
     }
 
     /// Returns the tests to check a failure with; `None` if there is no check.
@@ -69,9 +65,7 @@ impl Program {
         // A killed test may be the cause of its kill, and would end every check.
         let kills_max = u32::from(*checks == 1);
         let is_safe = |other: &&String| self.kills.get(*other).is_none_or(|kills| *kills <= kills_max);
-        // So would a test that has panicked.
-        let sound = self.company.iter().filter(|other| !self.failed.contains(*other));
-        let company: Vec<String> = sound.filter(is_safe).cloned().collect();
+        let company: Vec<String> = self.company.iter().filter(is_safe).cloned().collect();
         if *checks > COMPANY_CHECKS_MAX || company.is_empty() {
             return None;
         }
@@ -125,12 +119,7 @@ impl Keeper {
     }
 
     /// Notes the result of a test. Returns the tests to check it with, if it may have failed for lack of them.
-    pub(super) fn lacking_company(
-        &mut self,
-        start: &Start,
-        result: &TestResult,
-        was_checked: bool,
-    ) -> Option<Vec<String>> {
+    pub(super) fn lacking_company(&mut self, start: &Start, result: &TestResult) -> Option<Vec<String>> {
         // The failure of a suspect explains a crash, which a later pass must not undo.
         let is_final = start.confirms || result.after_tests || self.runners.suspects.has_crash(start);
         // Rust's tests are ignored by an attribute, but those of Go may skip themselves for lack of another one.
@@ -141,14 +130,8 @@ impl Keeper {
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
             Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
             Outcome::Skipped if !skips_itself => {}
-            Outcome::Failed | Outcome::Skipped => {
-                let name = name_of(start);
-                let is_doubted = !is_final && program.doubts(start, result, was_checked);
-                let company = is_doubted.then(|| program.check(name.clone())).flatten();
-                if company.is_none() && result.outcome == Outcome::Failed {
-                    program.failed.insert(name);
-                }
-                return company;
+            Outcome::Failed | Outcome::Skipped if !is_final && program.doubts(start, result) => {
+                return program.check(name_of(start));
             }
             _ => {}
         }
@@ -156,12 +139,12 @@ impl Keeper {
     }
 }
 
-/// Returns true if a test that has failed before now fails in another place, or crashes.
-pub(super) fn fails_elsewhere(start: &Start, result: &TestResult) -> bool {
+/// Returns true if the test fails or crashes now, and its last attempt has failed in another way.
+pub(super) fn fails_otherwise(start: &Start, result: &TestResult) -> bool {
     match result.outcome {
-        _ if start.failed_at.is_empty() => false,
-        Outcome::Failed => start.failed_at != format!("{}:{}", result.file, result.line),
-        outcome => outcome == Outcome::Crashed,
+        _ if start.last_failure.is_empty() => false,
+        Outcome::Failed => start.last_failure != format!("{}:{}", result.file, result.line),
+        outcome => outcome == Outcome::Crashed && !start.has_crashed,
     }
 }
 
@@ -192,10 +175,10 @@ mod tests {
         let result = TestResult { outcome: Outcome::Failed, restarted: true, ..TestResult::default() };
         let test = |name: &str| Start { item: format!("program {name}"), ..Start::default() };
         for name in (0..CHECKED_TESTS_MAX).map(|number| number.to_string()) {
-            assert!(program.doubts(&test(&name), &result, false) && program.check(name).is_some());
+            assert!(program.doubts(&test(&name), &result) && program.check(name).is_some());
         }
-        assert!(program.doubts(&test("0"), &result, true) && !program.doubts(&test("more"), &result, false));
+        assert!(program.doubts(&test("0"), &result) && !program.doubts(&test("more"), &result));
         program.note_kill("killed".into());
-        assert!(program.doubts(&test("more"), &result, false));
+        assert!(program.doubts(&test("more"), &result));
     }
 }

@@ -8,7 +8,7 @@ use muster_proto::v1::{KeeperStarted, Start, StopCause, keeper_event};
 use super::super::attempt::{Attempt, not_started};
 use super::super::complain;
 use super::super::state::{Keeper, Now};
-use super::interrupted::fails_elsewhere;
+use super::interrupted::fails_otherwise;
 use super::order::Check;
 use super::pick::program_of;
 use super::process::{CanWait, Current, Opening, Origin, Runner, Stage};
@@ -316,8 +316,8 @@ impl Keeper {
 
     /// Records the result of a test, unless it must run again among other tests or alone.
     fn settle(&mut self, slot_number: usize, current: Current, result: &TestResult, was_checked: bool) {
-        let company = self.lacking_company(&current.start, result, was_checked);
-        if let Some(company) = company.filter(|_| !current.revoked) {
+        let company = self.lacking_company(&current.start, result);
+        if let Some(company) = company.filter(|_| !was_checked && !current.revoked) {
             let mut start = Start { company, ..current.start };
             self.check_in_order(&mut start);
             return self.queue.push_back(start);
@@ -328,7 +328,7 @@ impl Keeper {
         let is_green = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
         let may_widen =
             !current.start.needs_more && !current.start.earlier_files.is_empty() && !self.is_whole(task.run);
-        let differs = is_green || fails_elsewhere(&current.start, result);
+        let differs = is_green || fails_otherwise(&current.start, result);
         let needs_check = current.start.confirms && differs && (!was_checked || may_widen);
         // A suspect stays on this worker, because only this keeper knows the other suspects.
         if !current.revoked && (needs_check || !result.crash.is_empty()) {
