@@ -286,6 +286,14 @@ fn retry_that_fails_elsewhere_gets_its_company() {
 }
 
 #[test]
+fn retry_on_another_worker_gets_its_company() {
+    let tests = "#[test] fn a() { CLOSED.store(true, SeqCst) }\n#[test] fn b() { assert!(CLOSED.load(SeqCst));\n\
+                 assert!(std::fs::create_dir(\"$NOTED\").is_err()) }\n";
+    let options = format!("--retries 1 --retry-elsewhere require --confirm-failures off {ONE_THREAD}");
+    cargo(&Sandbox::new(), 2, tests, &options).exits(0).says("1 passed + 1 flaky");
+}
+
+#[test]
 fn retry_with_the_same_failure_repeats_no_other_test() {
     let tests = "#[test] fn a() { if std::fs::create_dir(\"$NOTED\").is_err() { std::fs::write(\"$NOTED/again\", \"\"); } }\n\
                  #[test] fn b() { panic!(\"always\") }\n";

@@ -83,12 +83,12 @@ impl Interrupted {
         self.0.entry(run_of(start)).or_default().entry(program_of(start).to_owned()).or_default()
     }
 
-    /// Takes the names of the tests that passed on a lost worker out of a lease.
+    /// Takes the names of the tests that ran on another worker out of a lease: after its loss, or for a retry.
     pub(in super::super) fn resume(&mut self, start: &mut Start) {
         if !start.confirms && !start.company.is_empty() {
             let names = std::mem::take(&mut start.company);
             let program = self.of(start);
-            program.was_killed = true;
+            program.was_killed |= start.last_failure.is_empty();
             // The nearest ones come first, and are dropped last.
             names.into_iter().rev().for_each(|name| program.add(name));
         }
