@@ -96,6 +96,22 @@ fn hanging_companion_does_not_hold_the_run() {
 }
 
 #[test]
+fn companion_that_hangs_after_the_failure_is_stopped() {
+    let tests = "func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) { if closed { t.Fatal(\"shut\") } }\n\
+                 func TestC(t *testing.T) { pipe, end, _ := os.Pipe(); defer end.Close(); pipe.Read([]byte{0}) }\n";
+    let Some(done) = go(&Sandbox::new(), tests, "--timeout 2s") else { return };
+    done.exits(1).says("3 selected = 1 passed + 1 failed + 1 timed_out");
+}
+
+#[test]
+fn go_crash_for_lack_of_a_test_is_checked() {
+    let tests = "func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) { panic(\"one\") }\n\
+                 func TestC(t *testing.T) { if !closed { os.Exit(3) } }\n";
+    let Some(done) = go(&Sandbox::new(), tests, "--confirm-failures off") else { return };
+    done.exits(1).says("3 selected = 2 passed + 1 failed");
+}
+
+#[test]
 fn crash_of_two_tests_fails_on_a_cluster() {
     let tests = "static BOTH: std::sync::Barrier = std::sync::Barrier::new(2);\n\
                  fn meet() { if std::env::args().any(|word| word == \"--exact\") { return } BOTH.wait(); std::process::abort() }\n\

@@ -55,6 +55,12 @@ fn failure_is_checked_after_other_workers_tests() {
 }
 
 #[test]
+fn second_worker_repeats_what_the_check_has_needed() {
+    let Some((_, done)) = run(&[FILLS, ("b", "stock()[0]\n    assert 'it' == 'wrong'")], "") else { return };
+    done.exits(1).says("1 passed + 1 failed").says("'wrong'").does_not_say("IndexError");
+}
+
+#[test]
 fn check_repeats_a_test_that_awaits_its_own() {
     let tests = [FILLS, ("b", "stock().append(stock()[0])"), ("c", "assert len(stock()) == 2")];
     let Some((_, done)) = run(&tests, "-- -x") else { return };

@@ -93,16 +93,26 @@ pub(crate) fn before_loss(run: &Run, index: u32, task: &Task, item: &str) -> Vec
     passed.map(|(_, name)| name).take_while(fits).collect()
 }
 
-/// Returns the earlier files of a suite in which a test has passed on the worker of this task's last attempt, nearest
-/// first. A broken worker passes nothing, so its failures cost no such check. Files with a crash or timeout are left out.
-pub(crate) fn earlier_files(run: &Run, index: u32, task: &Task) -> Vec<String> {
+/// Where a test has run, compared with the last attempt of a later one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ran {
+    /// It may have caused the failure. A broken worker passes nothing, so its failures cost no such check.
+    OnItsWorker,
+    /// That worker may have repeated it, because the later test needs it.
+    Elsewhere,
+}
+
+/// Returns the earlier files of a suite in which a test has passed there, nearest first. Files with a crash or timeout
+/// are left out.
+pub(crate) fn earlier_files(run: &Run, index: u32, task: &Task, ran: Ran) -> Vec<String> {
     let Some(worker) = task.attempts().last().map(|attempt| &attempt.worker) else { return Vec::new() };
     let earlier: Vec<&Task> = (0..index).rev().take(EARLIER_FILES_TESTS_MAX).filter_map(|at| run.task(at)).collect();
     let (mut files, mut took_us, mut bytes) = (Vec::new(), 0u64, 0);
     for tests in earlier.chunk_by(|one, other| file_of(one) == file_of(other)) {
         let file = file_of(tests[0]);
         let attempts = || tests.iter().filter_map(|test| test.attempts().last());
-        let has_passed = |attempt: &Attempt| attempt.worker == *worker && outcome_of(attempt) == Outcome::Passed;
+        let is_there = |attempt: &Attempt| (attempt.worker == *worker) == (ran == Ran::OnItsWorker);
+        let has_passed = |attempt: &Attempt| is_there(attempt) && outcome_of(attempt) == Outcome::Passed;
         let ends_process = |attempt: &Attempt| matches!(outcome_of(attempt), Outcome::Crashed | Outcome::TimedOut);
         let would_end_check = tests.iter().flat_map(|test| test.attempts()).any(ends_process);
         if file == file_of(task) || would_end_check || !attempts().any(has_passed) {

@@ -8,8 +8,9 @@ use muster_proto::v1::{
 };
 
 use crate::State;
+use crate::cause;
+use crate::company::{self, Ran};
 use crate::state::{Circuit, Phase, Run, Session, Task, Tenant};
-use crate::{cause, company};
 
 /// Returns the summary of a run, without its tasks.
 pub fn run_summary(run: &Run) -> RunSummary {
@@ -136,6 +137,8 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         false => company::before_loss(run, at.index, task, &spec.item),
     };
     let confirms = is_doubted && (run.is_suite() || !company.is_empty());
+    let files =
+        |ran| if confirms && run.is_suite() { company::earlier_files(run, at.index, task, ran) } else { Vec::new() };
     Some(LeaseMessage {
         task: Some(at),
         token: held.token,
@@ -155,11 +158,8 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
         has_crashed: confirms && task.attempts().last().is_some_and(company::is_own_crash),
         last_failure,
         company,
-        earlier_files: if is_doubted && run.is_suite() {
-            company::earlier_files(run, at.index, task)
-        } else {
-            Vec::new()
-        },
+        earlier_files: files(Ran::OnItsWorker),
+        files_elsewhere: files(Ran::Elsewhere),
         group_goes_on: state.index.next_of_group(at.run, task.group()).any(|next| !run.take_turns(at.index, next)),
         holds: state.session(held.session).map_or_else(Vec::new, |session| held_by(session, run, task)),
     })

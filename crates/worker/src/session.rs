@@ -308,6 +308,7 @@ impl<'a> Session<'a> {
             confirms: lease.confirms,
             company: lease.company,
             earlier_files: lease.earlier_files,
+            files_elsewhere: lease.files_elsewhere,
             needs_more: false,
             has_crashed: lease.has_crashed,
             last_failure: lease.last_failure,

@@ -1,5 +1,5 @@
 //! Programs whose process ended before their last test. The remaining tests lack what the earlier ones had left in it,
-//! and so do retries. So a failure or a skip is checked among those.
+//! and so do retries. So a failure, a crash or a skip is checked among those.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -49,13 +49,13 @@ impl Program {
         self.add(name);
     }
 
-    /// Returns true if this failure or skip may come from the lack of earlier tests.
+    /// Returns true if this result may come from the lack of earlier tests.
     fn doubts(&self, start: &Start, result: &TestResult) -> bool {
         // Most retries fail in the same place, and are not worth repeating the program.
         let is_retry = !start.last_failure.is_empty();
         let is_apart = if is_retry { fails_otherwise(start, result) } else { result.restarted || self.was_stopped };
         let has_room = self.checks.len() < CHECKED_TESTS_MAX || self.checks.contains_key(&name_of(start));
-        self.was_killed || (result.outcome == Outcome::Failed && is_apart && has_room)
+        self.was_killed || (result.outcome != Outcome::Skipped && is_apart && has_room)
     }
 
     /// Returns the tests to check a failure with; `None` if there is no check.
@@ -130,7 +130,7 @@ impl Keeper {
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
             Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
             Outcome::Skipped if !skips_itself => {}
-            Outcome::Failed | Outcome::Skipped if !is_final && program.doubts(start, result) => {
+            Outcome::Failed | Outcome::Crashed | Outcome::Skipped if !is_final && program.doubts(start, result) => {
                 return program.check(name_of(start));
             }
             _ => {}

@@ -11,7 +11,7 @@ use super::super::state::{Keeper, Now};
 use super::interrupted::fails_otherwise;
 use super::order::Check;
 use super::pick::program_of;
-use super::process::{CanWait, Current, Opening, Origin, Runner, Stage};
+use super::process::{CanWait, Current, Opening, Origin, Runner, Stage, held_by};
 use crate::limits::{RUNNER_RECONNECT_MS_MAX, SESSION_OVER_MS};
 use crate::system::clock;
 use crate::system::procfs;
@@ -213,6 +213,8 @@ impl Keeper {
             return;
         };
         if runner.companion_ms.replace(now.monotonic_ms).is_none() {
+            let limited = held_by(runner).find(|start| start.timeout_ms > 0);
+            runner.companion_limit = limited.map(|start| (start.timeout_ms, start.grace_ms));
             // If a companion hangs, the tests behind it must not meet it again.
             runner.fed.iter_mut().for_each(|start| start.company.clear());
         }
@@ -315,7 +317,7 @@ impl Keeper {
     }
 
     /// Records the result of a test, unless it must run again among other tests or alone.
-    fn settle(&mut self, slot_number: usize, current: Current, result: &TestResult, was_checked: bool) {
+    fn settle(&mut self, slot_number: usize, mut current: Current, result: &TestResult, was_checked: bool) {
         let company = self.lacking_company(&current.start, result);
         if let Some(company) = company.filter(|_| !was_checked && !current.revoked) {
             let mut start = Start { company, ..current.start };
@@ -326,10 +328,13 @@ impl Keeper {
         let blamed = self.runners.suspects.judge(task, program_of(&current.start), result);
         let result = blamed.as_ref().unwrap_or(result);
         let is_green = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
+        let is_other_failure = fails_otherwise(&current.start, result);
+        if is_other_failure {
+            current.start.earlier_files.append(&mut current.start.files_elsewhere);
+        }
         let may_widen =
             !current.start.needs_more && !current.start.earlier_files.is_empty() && !self.is_whole(task.run);
-        let differs = is_green || fails_otherwise(&current.start, result);
-        let needs_check = current.start.confirms && differs && (!was_checked || may_widen);
+        let needs_check = current.start.confirms && (is_green || is_other_failure) && (!was_checked || may_widen);
         // A suspect stays on this worker, because only this keeper knows the other suspects.
         if !current.revoked && (needs_check || !result.crash.is_empty()) {
             self.drop_printed(slot_number, result);
@@ -406,10 +411,8 @@ impl Keeper {
 fn limit(runner: &Runner, process: &mut Attempt, now: Now) {
     let first = runner.running().filter_map(|current| Some((current.until_ms?, current.start.grace_ms))).min();
     let of_companion = || {
-        let since_ms = runner.companion_ms?;
-        let mut held = runner.fed.iter().chain(runner.current.iter().map(|current| &current.start));
-        let start = held.find(|start| start.timeout_ms > 0)?;
-        Some((since_ms.saturating_add(start.timeout_ms), start.grace_ms))
+        let (timeout_ms, grace_ms) = runner.companion_limit?;
+        Some((runner.companion_ms?.saturating_add(timeout_ms), grace_ms))
     };
     match first.or_else(of_companion) {
         // An expired limit is due at once. Zero would mean no limit.
