@@ -31,7 +31,7 @@ fn first_interrupt_cancels_the_rest() {
     until(|| sandbox.json("tasks r --state pending --output json").is_empty(), || "still pending".into());
     sandbox.release("gate-0");
     sandbox.release("gate-1");
-    muster.wait().exits(130).says("7 selected = 2 passed + 5 cancelled").says("interrupted");
+    muster.wait().exits(130).says("7 selected = 2 passed + 5 cancelled").says("interrupted").does_not_say("cancelling");
     assert!(!sandbox.lines("effects").contains(&"more".to_owned()));
     sandbox.run("attach r").exits(130).says("7 selected = 2 passed + 5 cancelled");
 }

@@ -124,6 +124,10 @@ impl Human {
         if note.kind() == NoteKind::TestCircuitMoved && !self.repeats {
             return Ok(());
         }
+        // The terminal that has opened the run says itself what its signal does.
+        if note.kind() == NoteKind::Cancelling && self.fresh && note.text.starts_with("cancelling: interrupted") {
+            return Ok(());
+        }
         self.worker_was_lost |= matches!(note.kind(), NoteKind::WorkerLost | NoteKind::WorkerLeft);
         if note.kind() == NoteKind::WorkerLost {
             self.lost_attempts = 0;

@@ -62,6 +62,7 @@ pub(crate) fn verdict(run: &RunSummary, style: Style) -> String {
         Verdict::Unspecified => style.yellow("running"),
         Verdict::Passed if run.exit_code() == 7 => style.red("passed, but flaky tests fail this run"),
         Verdict::Passed => style.green("passed"),
+        Verdict::Failed if run.partial => style.red("failed, INCOMPLETE: not all that was asked for could be run"),
         Verdict::Failed if holes => style.red("failed, INCOMPLETE"),
         Verdict::Failed if run.cancel_reason() == CancelReason::MaxFail => {
             style.red("failed, stopped at the failure limit")
@@ -166,6 +167,8 @@ mod tests {
     fn missing_results_mean_incomplete() {
         let ledger = Ledger { selected: 2, failed: 1, infra: 1, ..Default::default() };
         assert_eq!(verdict(&run(ledger, CancelReason::Unspecified), PLAIN), "failed, INCOMPLETE");
+        let partial = RunSummary { partial: true, ..run(ledger, CancelReason::MaxFail) };
+        assert_eq!(verdict(&partial, PLAIN), "failed, INCOMPLETE: not all that was asked for could be run");
         let left = RunSummary { abandoned: true, partial: true, ..run(Ledger::default(), CancelReason::Unspecified) };
         let left = RunSummary { verdict: Verdict::Incomplete.into(), ..left };
         assert!(verdict(&left, PLAIN).contains("the client went silent"));
