@@ -341,3 +341,38 @@ fn second_worker_gets_past_tests_that_end_the_process() {
     let Some(done) = go(&Sandbox::new(), tests, "") else { return };
     done.exits(1).says("4 selected = 1 passed + 2 failed + 1 crashed").says("wrong").does_not_say("lacks it");
 }
+
+#[test]
+fn killed_test_finds_its_company_on_another_worker() {
+    let killed = killing_once(KILLS[0]).replace("select {} }", "select {} }; if !closed { t.Fail() }");
+    let tests = format!("func TestA(t *testing.T) {{ closed = true }}\n{killed}");
+    let Some(done) = go(&Sandbox::new(), &tests, "") else { return };
+    done.exits(0).says("2 selected = 1 passed + 1 flaky");
+}
+
+#[test]
+fn check_goes_on_without_a_test_that_hangs_in_it() {
+    let tests = format!(
+        "func TestA(t *testing.T) {{ closed = true }}\nfunc TestB(t *testing.T) {{ panic(1) }}\n\
+         func TestC(t *testing.T) {{ if !closed {{ t.FailNow() }}; pipe, end, _ := os.Pipe(); defer end.Close(); pipe.Read([]byte{{0}}) }}\n\
+         func TestD{NEEDS_CLOSED}"
+    );
+    let Some(done) = go(&Sandbox::new(), &tests, "--confirm-failures off --timeout 2s") else { return };
+    done.exits(1).says("4 selected = 2 passed + 1 failed + 1 timed_out");
+}
+
+/// The server notes its process id, and the next start fails while that process exists. The second one ignores SIGTERM.
+#[test]
+fn server_of_a_dead_package_is_stopped() {
+    for server in ["sleep 600", "setsid env --ignore-signal=TERM sleep 600"] {
+        let tests = format!(
+            "func TestMain(m *testing.M) {{ if len(os.Args) > 2 {{\n\
+             script := \"! kill -0 $(cat $NOTED) && {{ {server} & echo $! >$NOTED; }}\"\n\
+             p, _ := os.StartProcess(\"/bin/sh\", []string{{\"sh\", \"-c\", script}}, &os.ProcAttr{{}})\n\
+             if end, _ := p.Wait(); !end.Success() {{ os.Exit(7) }} }}; m.Run() }}\n\
+             func TestA(t *testing.T) {{ panic(1) }}\nfunc TestB(t *testing.T) {{}}\n"
+        );
+        let Some(done) = go(&Sandbox::new(), &tests, "--confirm-failures off") else { return };
+        done.exits(1).says("2 selected = 1 passed + 1 failed");
+    }
+}

@@ -23,9 +23,9 @@ pub(crate) fn is_own_crash(attempt: &Attempt) -> bool {
 }
 
 /// Returns how the last attempt has failed: `FILE:LINE`, or `died`. One that fails otherwise may lack other tests.
-pub(crate) fn last_failure(task: &Task) -> Option<String> {
+pub(crate) fn last_failure(task: &Task, is_doubted: bool) -> Option<String> {
     let last = task.attempts().last()?;
-    if has_ended_process(last) {
+    if has_ended_process(last) || (is_doubted && outcome_of(last) != Outcome::Failed) {
         return Some("died".to_owned());
     }
     let detail = last.report.as_ref().filter(|_| outcome_of(last) == Outcome::Failed)?.detail.as_ref();
@@ -66,13 +66,16 @@ fn runs_together(run: &Run, program: &str) -> bool {
 }
 
 /// Returns the names of the tests that have passed in a program that was interrupted, the nearest ones if there are many.
-/// Only the first of its remaining tests gets them, for all.
+/// Only the first of its remaining tests gets them, for all. So does a test that was killed, because its retry moves.
 pub(crate) fn before_loss(run: &Run, index: u32, task: &Task, item: &str) -> Vec<String> {
     let was_lost = |task: &Task| {
         let last = task.attempts().last().map(outcome_of);
         task.result().is_none() && matches!(last, Some(Outcome::Lost | Outcome::Preempted))
     };
-    let Some((program, _)) = item.split_once(' ').filter(|(of, _)| was_lost(task) && runs_together(run, of)) else {
+    let was_killed =
+        task.attempts().last().is_some_and(|last| outcome_of(last) == Outcome::Crashed && !is_own_crash(last));
+    let is_apart = |(program, _): &(&str, &str)| (was_killed || was_lost(task)) && runs_together(run, program);
+    let Some((program, _)) = item.split_once(' ').filter(is_apart) else {
         return Vec::new();
     };
     let of_program = |index: u32| {
@@ -80,7 +83,7 @@ pub(crate) fn before_loss(run: &Run, index: u32, task: &Task, item: &str) -> Vec
         Some((task, task.spec().item.strip_prefix(program)?.strip_prefix(' ')?.to_owned()))
     };
     let earlier = || (0..index).rev().map_while(of_program);
-    if earlier().any(|(task, _)| was_lost(task)) {
+    if !was_killed && earlier().any(|(task, _)| was_lost(task)) {
         return Vec::new();
     }
     let all = earlier().chain((index + 1..u32::MAX).map_while(of_program));

@@ -128,7 +128,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
     let options = run.options();
     let batched = !spec.item.is_empty() && run.has_programs();
     let is_doubted = !spec.item.is_empty() && company::needs_check(run, at.index, task);
-    let last_failure = company::last_failure(task).filter(|_| !spec.item.is_empty()).unwrap_or_default();
+    let last_failure = company::last_failure(task, is_doubted).filter(|_| !spec.item.is_empty()).unwrap_or_default();
     // The worker of the first attempt knows the program's other tests.
     let first_worker = task.attempts().first().map(|first| first.worker.as_str());
     let has_moved = !last_failure.is_empty() && first_worker != state.session(held.session).map(|held| held.name());

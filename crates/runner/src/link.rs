@@ -1,5 +1,6 @@
 //! The connection to the keeper: frames of JSON over a unix socket.
 
+use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
@@ -11,17 +12,17 @@ use muster_frameworks::runner_protocol::{KeeperMessage, RunnerMessage, frame};
 pub(crate) struct Link {
     socket: UnixStream,
     unsent: Vec<u8>,
+    /// Messages that came before an answer.
+    unread: VecDeque<KeeperMessage>,
 }
 
 impl Link {
     pub(crate) fn connect(path: &Path) -> io::Result<Self> {
-        Ok(Self { socket: UnixStream::connect(path)?, unsent: Vec::new() })
+        UnixStream::connect(path).map(Self::of)
     }
 
-    /// Creates the runner's end of a connection, for tests.
-    #[cfg(test)]
     pub(crate) fn of(socket: UnixStream) -> Self {
-        Self { socket, unsent: Vec::new() }
+        Self { socket, unsent: Vec::new(), unread: VecDeque::new() }
     }
 
     pub(crate) fn fd(&self) -> BorrowedFd<'_> {
@@ -42,6 +43,26 @@ impl Link {
     /// Waits for the next message. Returns `None` if the keeper is disconnected.
     pub(crate) fn hear(&mut self) -> io::Result<Option<KeeperMessage>> {
         self.flush()?;
+        self.unread.pop_front().map_or_else(|| self.read(), |message| Ok(Some(message)))
+    }
+
+    /// Sends a message, and waits until the keeper has noted it.
+    pub(crate) fn ask(&mut self, message: &RunnerMessage) -> io::Result<()> {
+        self.say(message)?;
+        self.flush()?;
+        loop {
+            match self.read()?.ok_or_else(|| io::Error::other("the keeper has exited"))? {
+                KeeperMessage::Noted {} => return Ok(()),
+                other => self.unread.push_back(other),
+            }
+        }
+    }
+
+    pub(crate) fn has_unread(&self) -> bool {
+        !self.unread.is_empty()
+    }
+
+    fn read(&mut self) -> io::Result<Option<KeeperMessage>> {
         let mut prefix = [0; frame::LENGTH_BYTES];
         match self.socket.read_exact(&mut prefix) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),

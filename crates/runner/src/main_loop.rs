@@ -27,7 +27,6 @@ pub(crate) fn run() -> io::Result<()> {
         id,
         slots: var("MUSTER_SLOTS")?.to_str().and_then(|slots| slots.parse().ok()).unwrap_or(1),
         company: None,
-        has_restarted: false,
     };
     let (key, pid) = (key.to_string_lossy().into_owned(), std::process::id().cast_signed());
     runner.link.say(&RunnerMessage::Hello(Hello { role: "runner".into(), id, key, pid }))?;
@@ -45,7 +44,6 @@ impl Runner {
         loop {
             self.link.say(&RunnerMessage::Want { items: BATCH_ITEMS_MAX, ordered: Ordered::No, can_wait: false })?;
             let Some(Batch { items, program, alone, company, more: _ }) = self.next_batch()? else { return Ok(()) };
-            self.has_restarted = false;
             let program = program.ok_or_else(|| io::Error::other("the program of the tests is unknown"))?;
             let program = match muster_frameworks::described::resolve(program) {
                 Ok(program) => program,

@@ -34,8 +34,6 @@ pub(crate) struct Runner {
     pub(crate) slots: usize,
     /// Set while a batch runs with companions.
     pub(crate) company: Option<Company>,
-    /// True if a process of this batch has died, and the remaining tests run in another one.
-    pub(crate) has_restarted: bool,
 }
 
 impl Runner {
@@ -71,7 +69,6 @@ impl Runner {
     /// relevant part to the test's output.
     pub(crate) fn ended(&mut self, mut result: TestResult) -> io::Result<()> {
         (result.stdio_bytes, result.stdio_other) = (Some(self.printed.told()), true);
-        result.restarted = self.has_restarted;
         // The keeper would count the time that the test waited in its batch.
         result.wall_us.get_or_insert(0);
         let message = match &mut self.company {
@@ -81,16 +78,16 @@ impl Runner {
         self.link.say(&message)
     }
 
-    /// Notes that a process has died before its last test. Returns the tests that the next one repeats.
-    pub(crate) fn restart(&mut self) -> Vec<Item> {
-        self.has_restarted = true;
-        self.company.as_mut().map(Company::after_death).unwrap_or_default()
+    /// Reports that a program has died, and waits until its leftovers have ended. Returns the tests to repeat.
+    pub(crate) fn program_died(&mut self) -> io::Result<Vec<Item>> {
+        self.link.ask(&RunnerMessage::Died {})?;
+        Ok(self.company.as_mut().map(Company::after_death).unwrap_or_default())
     }
 
     /// Returns true if the keeper has sent an unrequested message. With it, the keeper ends what runs.
     pub(crate) fn is_told(&self) -> io::Result<bool> {
         let mut fds = [PollFd::from_borrowed_fd(self.link.fd(), PollFlags::IN)];
-        Ok(poll(&mut fds, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }))? > 0)
+        Ok(self.link.has_unread() || poll(&mut fds, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }))? > 0)
     }
 
     pub(crate) fn link(&self) -> &Link {
@@ -110,7 +107,6 @@ pub(crate) fn with_keeper() -> (Runner, tempfile::TempDir, std::os::unix::net::U
     let path = dir.path().join("printed");
     std::fs::write(&path, "").expect("writable");
     let printed = Printed::open(&path).expect("it is there");
-    let (link, path) = (Link::of(ours), dir.path().to_owned());
-    let runner = Runner { link, printed, dir: path, id: 1, slots: 2, company: None, has_restarted: false };
+    let runner = Runner { link: Link::of(ours), printed, dir: dir.path().to_owned(), id: 1, slots: 2, company: None };
     (runner, dir, keepers)
 }

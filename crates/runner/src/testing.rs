@@ -1,9 +1,10 @@
 //! Helpers for tests of dialects. Scripts replace the programs, and the messages to the keeper are collected.
 
 use std::io::{self, Read, Write};
+use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 
-use muster_frameworks::runner_protocol::{Item, Program};
+use muster_frameworks::runner_protocol::{Item, KeeperMessage, Program, frame};
 use serde_json::Value;
 
 use crate::runner::{Runner, with_keeper};
@@ -22,7 +23,8 @@ pub(crate) fn run_script(
     names: &[&str],
     execute: impl FnOnce(&mut Runner, &Program, Vec<Item>) -> io::Result<()>,
 ) -> Transcript {
-    let (mut runner, dir, mut keeper) = with_keeper();
+    let (mut runner, dir, keeper) = with_keeper();
+    let keeper = std::thread::spawn(|| listen(keeper));
     let path = dir.path().join("program");
     // Another process writes the file. Otherwise a process forked here could still have it open, and it could not be
     // executed.
@@ -45,18 +47,28 @@ pub(crate) fn run_script(
     execute(&mut runner, &program, names.iter().zip(1..).map(item).collect()).expect("the keeper is there");
     runner.flush().expect("the keeper is there");
     drop(runner);
-    let mut bytes = Vec::new();
-    keeper.read_to_end(&mut bytes).expect("readable");
-    let mut said = Vec::new();
-    while let Some((length, rest)) = bytes.split_first_chunk::<4>() {
-        let (frame, rest) = rest.split_at(u32::from_be_bytes(*length) as usize);
-        let frame: Value = serde_json::from_slice(frame).expect("JSON");
-        let text = |key: &str| frame[key].as_str().unwrap_or_default().to_owned();
-        let more = if frame["more"] == true { " (more)" } else { "" };
-        let line = format!("{} {} {} {}", text("type"), frame["token"], text("outcome"), text("message"));
-        said.push(line.trim().to_owned() + more);
-        bytes = rest.to_vec();
-    }
+    let said = keeper.join().expect("no panic");
     let read = |(_, token)| std::fs::read_to_string(output_of(token)).unwrap_or_default();
     Transcript { said, outputs: names.iter().zip(1..).map(read).collect() }
+}
+
+/// Returns the messages about tests, and answers those about the death of a program.
+fn listen(mut keeper: UnixStream) -> Vec<String> {
+    let (mut said, mut prefix) = (Vec::new(), [0; frame::LENGTH_BYTES]);
+    while keeper.read_exact(&mut prefix).is_ok() {
+        let mut bytes = vec![0; frame::length(prefix).expect("a length")];
+        keeper.read_exact(&mut bytes).expect("readable");
+        let message: Value = serde_json::from_slice(&bytes).expect("JSON");
+        if message["type"] == "died" {
+            let mut answer = Vec::new();
+            frame::put(&mut answer, &KeeperMessage::Noted {}).expect("short");
+            keeper.write_all(&answer).expect("the runner waits");
+            continue;
+        }
+        let text = |key: &str| message[key].as_str().unwrap_or_default().to_owned();
+        let more = if message["more"] == true { " (more)" } else { "" };
+        let line = format!("{} {} {} {}", text("type"), message["token"], text("outcome"), text("message"));
+        said.push(line.trim().to_owned() + more);
+    }
+    said
 }

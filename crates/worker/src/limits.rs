@@ -165,6 +165,10 @@ pub(crate) const PORT_IN_USE_MS: u64 = 2_000;
 pub(crate) const STUCK_TESTS_MAX: u32 = 2;
 /// Size of the end of a test's output that is searched for the error of such a server.
 pub(crate) const IN_USE_BYTES_MAX: u64 = 64 << 10;
+/// Time between SIGTERM and SIGKILL for the processes that a test program leaves behind at its death.
+pub(crate) const LEFTOVERS_GRACE_MS: u64 = 2_000;
+/// Time after which the next tests begin although such a process is left. It may belong to another user.
+pub(crate) const LEFTOVERS_WAIT_MS_MAX: u64 = 5_000;
 /// Most checks of one test after a kill. The tests of a check may kill it each time, as by running out of memory.
 pub(crate) const COMPANY_CHECKS_MAX: u32 = 3;
 /// Most tests of a program that are checked after its own crash or timeout, or as retries. Each may cost a process.

@@ -27,7 +27,7 @@ pub enum KeeperMessage {
     },
     /// Takes back the tests that a runner has not begun.
     Recall {},
-    /// Answers a runner that has told of its database.
+    /// Answers a runner that has told of its database, or of the death of a program.
     Noted {},
     /// Tells a runner to exit.
     Stop {},

@@ -68,6 +68,8 @@ pub enum RunnerMessage {
     },
     /// A test of the batch's company has begun or ended.
     Companion {},
+    /// A test program has died. The runner starts nothing until the keeper has stopped what it has left behind.
+    Died {},
     /// A runner has taken a database or server, or has learnt that it is its own.
     Database {
         /// Tests of other runners may need it, and it seems that none of those is listed earlier.
@@ -167,9 +169,6 @@ pub struct TestResult {
     /// Later output of the runner does not belong to this test.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stdio_other: bool,
-    /// An earlier test of its batch has ended the process that they were to share.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub restarted: bool,
     /// The test failed without the tests that are listed before it. It must run once more, after them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub doubtful: bool,

@@ -134,7 +134,12 @@ impl<'a> BatchProcess<'a> {
                 Step::Silence => self.settle(runner)?,
                 Step::Over(end) => {
                     drop(termination);
+                    let (has_died, has_timed_out) = (!self.finished && end.code != Some(0), self.has_timed_out());
                     self.over(runner, end)?;
+                    let repeated = if has_died || !self.tests.is_empty() { runner.program_died()? } else { Vec::new() };
+                    // Tests that were too long for -timeout would be so again.
+                    let repeated = repeated.into_iter().filter(|_| !has_timed_out);
+                    self.tests.extend(repeated.map(|item| (item.name().to_owned(), Test::new(item, false))));
                     return runner.flush();
                 }
             }
@@ -272,7 +277,11 @@ impl<'a> BatchProcess<'a> {
         runner.ended(result)
     }
 
-    fn over(mut self, runner: &mut Runner, end: End) -> io::Result<()> {
+    fn has_timed_out(&self) -> bool {
+        self.death.as_deref().is_some_and(|death| death.contains(TIMED_OUT))
+    }
+
+    fn over(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
         let covered = coverage::add(runner, self.asked);
         if let Some((item, mut result)) = self.last.take() {
             if self.failed == 0 && end.code != Some(0) {
@@ -289,8 +298,7 @@ impl<'a> BatchProcess<'a> {
         }
         covered?;
         let running = self.tests.values().filter(|test| test.is_running()).count();
-        let has_timed_out = self.death.as_deref().is_some_and(|death| death.contains(TIMED_OUT));
-        if running > 0 && has_timed_out {
+        if running > 0 && self.has_timed_out() {
             self.in_flight_timed_out(runner)?;
         } else if running > 0 && !self.panicked {
             self.in_flight_crashed(runner, end, running > 1)?;
@@ -303,10 +311,6 @@ impl<'a> BatchProcess<'a> {
             return self.skip_rest(runner);
         }
         self.tests.values_mut().for_each(Test::again);
-        // Tests that were too long for -timeout would be so again.
-        for item in runner.restart().into_iter().filter(|_| !has_timed_out) {
-            self.tests.insert(item.name().to_owned(), Test::new(item, false));
-        }
         Ok(())
     }
 
@@ -405,7 +409,7 @@ impl<'a> BatchProcess<'a> {
     }
 
     /// Handles a program that has ended in order, but without the remaining tests.
-    fn left_out(mut self, runner: &mut Runner, end: End) -> io::Result<()> {
+    fn left_out(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
         if self.program.tests == 0 {
             // The program was listed by an older muster, or is not the listed one.
             return self.give_up(runner, "has no such test: was it rebuilt?");
@@ -429,7 +433,7 @@ impl<'a> BatchProcess<'a> {
     }
 
     /// Reports that the remaining tests cannot be executed on this machine.
-    fn give_up(self, runner: &mut Runner, why: &str) -> io::Result<()> {
+    fn give_up(&mut self, runner: &mut Runner, why: &str) -> io::Result<()> {
         let program = self.program.argv.first().map_or("", String::as_str);
         for mut test in std::mem::take(self.tests).into_values() {
             test.begin(runner)?;

@@ -191,7 +191,8 @@ impl<'a> BatchProcess<'a> {
             return Ok(Over::Stopped);
         }
         let program = &self.call.program.argv[0];
-        if matches!(end.code, Some(0 | EXIT_FAILED)) && holds(&tail, "test result: ") {
+        let has_summary = matches!(end.code, Some(0 | EXIT_FAILED)) && holds(&tail, "test result: ");
+        if has_summary {
             // The harness has run all requested tests, so the program does not contain the remaining ones.
             for (name, item) in std::mem::take(self.waiting) {
                 self.begin(runner, &item)?;
@@ -208,8 +209,8 @@ impl<'a> BatchProcess<'a> {
             self.tell_crashed(runner, &item, end, own)?;
         }
         runner.printed.account(until);
-        if !self.waiting.is_empty() {
-            self.waiting.extend(runner.restart().into_iter().map(|item| (item.name().to_owned(), item)));
+        if !has_summary {
+            self.waiting.extend(runner.program_died()?.into_iter().map(|item| (item.name().to_owned(), item)));
         }
         Ok(Over::Whole)
     }

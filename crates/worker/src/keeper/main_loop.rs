@@ -187,7 +187,7 @@ impl Keeper {
         if any { self.look_for_orphans(now) } else { Ok(()) }
     }
 
-    fn look_for_orphans(&mut self, now: Now) -> io::Result<()> {
+    pub(super) fn look_for_orphans(&mut self, now: Now) -> io::Result<()> {
         self.orphans.refresh(attempts(&self.slots, &self.runners))?;
         if self.orphans.is_empty() {
             return Ok(());

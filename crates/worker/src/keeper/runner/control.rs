@@ -44,6 +44,7 @@ impl Keeper {
             }
             self.recall(slot, now)?;
             self.ask_to_interrupt(slot, now);
+            self.await_leftovers(slot, now);
         }
         // After the recalls, which may have freed a group for any runner.
         self.review_head_starts(now);

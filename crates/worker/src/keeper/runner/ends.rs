@@ -140,6 +140,7 @@ impl Keeper {
                 self.link.push(keeper_event::Kind::Exited(not_started(&start)))?;
             }
         }
+        self.abandon_check(&mut runner);
         self.hand_back(runner)?;
         if is_whole {
             return self.whole_over(&run_id, process, stopped, in_test);

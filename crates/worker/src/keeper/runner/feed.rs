@@ -255,7 +255,7 @@ impl Keeper {
     }
 
     /// Handles a runner that cannot be reached. Either it connects again, or its process ends.
-    fn runner_is_lost(&mut self, slot: usize, now: Now) {
+    pub(super) fn runner_is_lost(&mut self, slot: usize, now: Now) {
         let slot = &mut self.slots[slot];
         if let (Some(runner), Some(process)) = (&slot.runner, &mut slot.attempt)
             && runner.current.is_empty()

@@ -21,11 +21,11 @@ struct Program {
     bytes: usize,
     /// True after a kill from outside.
     was_killed: bool,
-    /// True after muster has stopped its process, as at the time limit of a test.
+    /// True after a test has ended its process, or has reached its time limit.
     was_stopped: bool,
     /// Number of kills of each test that has not passed since.
     kills: BTreeMap<String, u32>,
-    /// Number of checks of each test.
+    /// Number of checks of each test since its last reported failure.
     checks: BTreeMap<String, u32>,
 }
 
@@ -45,7 +45,8 @@ impl Program {
 
     fn note_kill(&mut self, name: String) {
         self.was_killed = true;
-        *self.kills.entry(name.clone()).or_default() += 1;
+        let kills = self.kills.entry(name.clone()).or_default();
+        *kills = kills.saturating_add(1);
         self.add(name);
     }
 
@@ -53,7 +54,7 @@ impl Program {
     fn doubts(&self, start: &Start, result: &TestResult) -> bool {
         // Most retries fail in the same place, and are not worth repeating the program.
         let is_retry = !start.last_failure.is_empty();
-        let is_apart = if is_retry { fails_otherwise(start, result) } else { result.restarted || self.was_stopped };
+        let is_apart = if is_retry { fails_otherwise(start, result) } else { self.was_stopped };
         let has_room = self.checks.len() < CHECKED_TESTS_MAX || self.checks.contains_key(&name_of(start));
         self.was_killed || (result.outcome != Outcome::Skipped && is_apart && has_room)
     }
@@ -111,20 +112,42 @@ impl Keeper {
         runner.current.iter().for_each(|current| program.note_kill(name_of(&current.start)));
     }
 
-    /// Notes that muster has stopped this runner.
+    /// Notes that the runner's program has died, or that muster has stopped it.
     pub(super) fn note_stop(&mut self, runner: &Runner) {
         if let Some(program) = held_by(runner).next().and_then(|start| self.shared_program(start)) {
             program.was_stopped = true;
+            // One of them would end the next check, too.
+            program.kills.extend(runner.running().map(|current| (name_of(&current.start), u32::MAX)));
+        }
+    }
+
+    /// Call at the end of a runner. If it has died in a check, the remaining tests must not meet the same company again.
+    pub(super) fn abandon_check(&mut self, runner: &mut Runner) {
+        for start in runner.fed.iter_mut().filter(|_| runner.companion_ms.is_some()) {
+            start.company.clear();
+            if !start.confirms {
+                // If it fails again, it gets another check.
+                self.runners.doubtful.remove(&(runner.run, start.token));
+            }
         }
     }
 
     /// Notes the result of a test. Returns the tests to check it with, if it may have failed for lack of them.
-    pub(super) fn lacking_company(&mut self, start: &Start, result: &TestResult) -> Option<Vec<String>> {
+    pub(super) fn lacking_company(
+        &mut self,
+        start: &Start,
+        result: &TestResult,
+        was_checked: bool,
+    ) -> Option<Vec<String>> {
         // The failure of a suspect explains a crash, which a later pass must not undo.
-        let is_final = start.confirms || result.after_tests || self.runners.suspects.has_crash(start);
+        let is_final = was_checked || start.confirms || result.after_tests || self.runners.suspects.has_crash(start);
         // Rust's tests are ignored by an attribute, but those of Go may skip themselves for lack of another one.
         let skips_itself = self.program(start).is_some_and(|program| program.dialect != "libtest");
         let program = self.shared_program(start)?;
+        if was_checked && result.outcome == Outcome::Failed {
+            // Its retry may need checks of its own.
+            program.checks.insert(name_of(start), 0);
+        }
         match result.outcome {
             Outcome::Passed => program.note_pass(name_of(start)),
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
@@ -170,9 +193,9 @@ mod tests {
 
     #[test]
     fn only_a_kill_allows_any_number_of_checks() {
-        let mut program = Program::default();
+        let mut program = Program { was_stopped: true, ..Program::default() };
         program.note_pass("sound".into());
-        let result = TestResult { outcome: Outcome::Failed, restarted: true, ..TestResult::default() };
+        let result = TestResult { outcome: Outcome::Failed, ..TestResult::default() };
         let test = |name: &str| Start { item: format!("program {name}"), ..Start::default() };
         for name in (0..CHECKED_TESTS_MAX).map(|number| number.to_string()) {
             assert!(program.doubts(&test(&name), &result) && program.check(name).is_some());

@@ -26,6 +26,7 @@ mod head_start;
 mod hub;
 mod interrupted;
 mod killed;
+mod leftovers;
 mod limit;
 mod order;
 mod parts;

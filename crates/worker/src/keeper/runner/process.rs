@@ -205,6 +205,8 @@ pub(crate) struct Runner {
     pub(super) gathers: Stay,
     /// Time when a companion of its tests last began or ended, on the monotonic clock.
     pub(super) companion_ms: Option<u64>,
+    /// Time when its program died, as long as it waits for the end of the leftovers.
+    pub(super) program_died_ms: Option<u64>,
     /// Time limit and grace of each companion, in milliseconds. They also apply once its own tests have ended.
     pub(super) companion_limit: Option<(u64, u64)>,
     /// True if another runner of its run has existed at the same time.

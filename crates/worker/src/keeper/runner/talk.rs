@@ -100,6 +100,7 @@ impl Keeper {
             }
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
             Some(RunnerMessage::Companion {}) => self.companion_moved(slot, now),
+            Some(RunnerMessage::Died {}) => return self.program_died(slot, now),
             Some(RunnerMessage::Database { shared }) => self.note_database(slot, shared),
             Some(RunnerMessage::Recalled { token }) => return self.runner_gave_back(slot, token),
             Some(RunnerMessage::Result(result)) if result.outcome == Outcome::Elsewhere => {
@@ -215,8 +216,6 @@ impl Keeper {
         if runner.companion_ms.replace(now.monotonic_ms).is_none() {
             let limited = held_by(runner).find(|start| start.timeout_ms > 0);
             runner.companion_limit = limited.map(|start| (start.timeout_ms, start.grace_ms));
-            // If a companion hangs, the tests behind it must not meet it again.
-            runner.fed.iter_mut().for_each(|start| start.company.clear());
         }
         limit(runner, process, now);
     }
@@ -318,8 +317,8 @@ impl Keeper {
 
     /// Records the result of a test, unless it must run again among other tests or alone.
     fn settle(&mut self, slot_number: usize, mut current: Current, result: &TestResult, was_checked: bool) {
-        let company = self.lacking_company(&current.start, result);
-        if let Some(company) = company.filter(|_| !was_checked && !current.revoked) {
+        let company = self.lacking_company(&current.start, result, was_checked);
+        if let Some(company) = company.filter(|_| !current.revoked) {
             let mut start = Start { company, ..current.start };
             self.check_in_order(&mut start);
             return self.queue.push_back(start);
