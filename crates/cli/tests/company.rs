@@ -376,3 +376,15 @@ fn server_of_a_dead_package_is_stopped() {
         done.exits(1).says("2 selected = 1 passed + 1 failed");
     }
 }
+
+/// The failure of the other suspect comes first, and already explains the crash.
+#[test]
+fn crash_beside_a_failure_stays_a_crash() {
+    let tests = "static BOTH: std::sync::Barrier = std::sync::Barrier::new(2);\n\
+                 fn is_alone() -> bool { std::env::args().any(|word| word == \"--exact\") && !CLOSED.load(SeqCst) }\n\
+                 #[test] fn a() { CLOSED.store(true, SeqCst) }\n\
+                 #[test] fn b() { if is_alone() { panic!() } BOTH.wait(); loop { std::thread::park() } }\n\
+                 #[test] fn c() { if !is_alone() { BOTH.wait(); } std::process::abort() }\n";
+    let done = cargo(&Sandbox::new(), 0, tests, "--timeout 3s -- --test shop");
+    done.exits(1).says("3 selected = 1 passed + 1 failed + 1 crashed");
+}

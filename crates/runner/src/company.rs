@@ -1,7 +1,7 @@
 //! Runs tests once more, among the other tests of their program. Those companions already have their
 //! results, so the keeper only learns that they make progress.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,6 +21,8 @@ pub(crate) struct Company {
     program: String,
     /// Names of the tests that have no result in this batch yet, by token.
     open: BTreeMap<u64, String>,
+    /// Tokens of the tests that have failed or crashed before, and have since run alone.
+    confirming: BTreeSet<u64>,
     /// Names of the tests that have passed in the current process.
     sound: Vec<String>,
     /// Number of companions so far.
@@ -49,6 +51,7 @@ impl Company {
         let mut own: BTreeMap<String, Item> = items.into_iter().map(|item| (item.name().to_owned(), item)).collect();
         let mut company = Self { dir: dir.to_owned(), program: program.to_owned(), ..Self::default() };
         company.open.extend(own.iter().map(|(name, item)| (item.token, name.clone())));
+        company.confirming.extend(own.values().filter(|item| item.confirms).map(|item| item.token));
         let listed = names.iter().map(|name| own.remove(name).unwrap_or_else(|| company.companion(name)));
         let mut all: Vec<Item> = listed.collect();
         all.extend(own.into_values());
@@ -90,11 +93,10 @@ impl Company {
             }
             return RunnerMessage::Companion {};
         }
-        if !result.crash.is_empty() {
+        if !result.crash.is_empty() && self.confirming.contains(&result.token) {
             let crash = std::mem::take(&mut result.crash);
             result.outcome = Outcome::Failed;
-            result.message =
-                format!("its program ended with {crash} while it ran beside other tests; alone, it passes");
+            result.message = format!("its program ended with {crash} while it ran beside other tests, but not alone");
         }
         if result.outcome == Outcome::Passed && !result.more {
             self.passed.push(result.clone());

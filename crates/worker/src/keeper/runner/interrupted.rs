@@ -153,6 +153,8 @@ impl Keeper {
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
             Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
             Outcome::Skipped if !skips_itself => {}
+            // It was a suspect, and has shown that it is the cause.
+            Outcome::Crashed if start.isolate => {}
             Outcome::Failed | Outcome::Crashed | Outcome::Skipped if !is_final && program.doubts(start, result) => {
                 return program.check(name_of(start));
             }
