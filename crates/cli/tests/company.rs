@@ -388,3 +388,11 @@ fn crash_beside_a_failure_stays_a_crash() {
     let done = cargo(&Sandbox::new(), 0, tests, "--timeout 3s -- --test shop");
     done.exits(1).says("3 selected = 1 passed + 1 failed + 1 crashed");
 }
+
+#[test]
+fn deadlock_of_two_tests_fails_on_a_cluster() {
+    let tests = "static BOTH: std::sync::Barrier = std::sync::Barrier::new(2);\n\
+                 fn meet() { if std::env::args().any(|word| word == \"--exact\") { return } BOTH.wait(); loop { std::thread::park() } }\n\
+                 #[test] fn a() { meet() }\n#[test] fn b() { meet() }\n";
+    cargo(&Sandbox::new(), 2, tests, "--timeout 2s -- --test shop").exits(1).says("timed_out");
+}

@@ -37,21 +37,21 @@ fn has_ended_process(attempt: &Attempt) -> bool {
 }
 
 /// Returns the names of the run's tests that share a process with this one, and its own, in listed order. Of a large
-/// program, the nearest ones are named, and earlier ones first. Empty if there are no others. Tests that would end the
-/// process are left out.
+/// program, the nearest ones are named, and earlier ones first. Empty if there are no others. Tests that have ended
+/// their process are left out, unless this one has too: two tests may block each other.
 pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {
     let Some((program, own)) = item.split_once(' ') else { return Vec::new() };
     if !runs_together(run, program) {
         return Vec::new();
     }
-    let mut bytes = 0;
+    let has_died = |task: &Task| task.attempts().last().is_some_and(has_ended_process);
+    let (mut bytes, takes_all) = (0, run.task(index).is_some_and(|task| task.attempts().iter().any(has_ended_process)));
     let mut name = |index: u32| {
         let task = run.task(index)?;
         let item = task.spec().item;
         let (_, name) = item.split_once(' ').filter(|(of, _)| *of == program)?;
         bytes += name.len();
-        let is_sound = !task.attempts().last().is_some_and(has_ended_process);
-        (bytes <= COMPANY_BYTES_MAX).then(|| is_sound.then(|| name.to_owned()))
+        (bytes <= COMPANY_BYTES_MAX).then(|| (takes_all || !has_died(task)).then(|| name.to_owned()))
     };
     let mut names: Vec<String> = (0..index).rev().map_while(&mut name).flatten().collect();
     names.reverse();

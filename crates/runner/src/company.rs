@@ -1,5 +1,5 @@
-//! Runs tests once more, among the other tests of their program. Those companions already have their
-//! results, so the keeper only learns that they make progress.
+//! Runs tests once more, among the other tests of their program. Those companions already have their results, so
+//! the keeper only learns that they make progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -73,6 +73,8 @@ pub(crate) const LIST_END_MAX: Duration = Duration::from_secs(1);
 pub(crate) const SOCKET_PATH_BYTES_MAX: usize = 100;
 /// Number of names that are tried for a new directory of the socket.
 pub(crate) const SOCKET_TRIES_MAX: u32 = 16;
+/// Number of times that a check begins again after a test has ended its process. Each time repeats the earlier tests.
+pub(crate) const COMPANY_REPEATS_MAX: u32 = 3;
 
 const _: () = {
     assert!(ADAPTER_BATCH_ITEMS_MAX <= BATCH_ITEMS_MAX as usize);
@@ -81,5 +83,3 @@ const _: () = {
     assert!(LIST_LOOK.as_millis() < LIST_DRAIN.as_millis());
     assert!(HELD_BYTES_MAX >= READ_BYTES && (HELD_BYTES_MAX as u64) < OUTPUT_BYTES_MAX);
 };
-/// Number of times that a check begins again after a test has ended its process. Each time repeats the earlier tests.
-pub(crate) const COMPANY_REPEATS_MAX: u32 = 3;

@@ -95,8 +95,8 @@ pub(super) fn failed_again(
     let since = Instant::now();
     let again = run(runner, program, item, judged, Some(time_max))?;
     if again.outcome == Outcome::Failed {
-        results::add_output(item, SECOND_RUN)?;
-        return Ok(TestResult { output_bytes: results::bytes_of(item), ..again });
+        let output_lost = results::add_output(item, SECOND_RUN).is_err();
+        return Ok(TestResult { output_lost, output_bytes: results::bytes_of(item), ..again });
     }
     let what = if since.elapsed() < time_max { "it did not fail" } else { "it did not end" };
     let message = format!("failed among other tests in a process that died; run again for its output, {what}");
