@@ -354,7 +354,8 @@ fn killed_test_finds_its_company_on_another_worker() {
 fn check_goes_on_without_a_test_that_hangs_in_it() {
     let tests = format!(
         "func TestA(t *testing.T) {{ closed = true }}\nfunc TestB(t *testing.T) {{ panic(1) }}\n\
-         func TestC(t *testing.T) {{ if !closed {{ t.FailNow() }}; pipe, end, _ := os.Pipe(); defer end.Close(); pipe.Read([]byte{{0}}) }}\n\
+         func TestC(t *testing.T) {{ if !closed {{ t.FailNow() }}\n\
+         pipe, end, _ := os.Pipe(); defer end.Close(); pipe.Read([]byte{{0}}) }}\n\
          func TestD{NEEDS_CLOSED}"
     );
     let Some(done) = go(&Sandbox::new(), &tests, "--confirm-failures off --timeout 2s") else { return };
