@@ -10,14 +10,14 @@ use crate::support::{Done, Sandbox};
 const CARGO_TOML: &str = "[package]\nname = \"shop\"\nversion = \"0.1.0\"\nedition = \"2021\"\n[workspace]\n";
 const ONE_THREAD: &str = "-- --test shop -- --test-threads 1";
 
-/// Runs a project on so many workers with two slots each, or locally. `$NOTED` in a file is the path of `noted`.
-fn run(sandbox: &Sandbox, workers: usize, files: &[(&str, &str)], options: &str) -> Done {
+/// Runs a project on workers with these numbers of slots, or locally. `$NOTED` in a file is the path of `noted`.
+fn run(sandbox: &Sandbox, slots: &[u32], files: &[(&str, &str)], options: &str) -> Done {
     for (name, text) in files {
         sandbox.write(&format!("project/{name}"), text.replace("$NOTED", &sandbox.path("noted").to_string_lossy()));
     }
-    let nodes = (workers > 0).then(|| Nodes::start(sandbox, 1));
-    let start = |nodes: &Nodes, number| nodes.worker(sandbox, &format!("w{number}"), "--slots 2");
-    let _workers: Vec<_> = nodes.iter().flat_map(|nodes| (0..workers).map(move |at| start(nodes, at))).collect();
+    let nodes = (!slots.is_empty()).then(|| Nodes::start(sandbox, 1));
+    let start = |nodes: &Nodes, at: usize| nodes.worker(sandbox, &format!("w{at}"), &format!("--slots {}", slots[at]));
+    let _workers: Vec<_> = nodes.iter().flat_map(|nodes| (0..slots.len()).map(move |at| start(nodes, at))).collect();
     let place = nodes.as_ref().map_or_else(|| "--slots 2".to_owned(), |nodes| format!("--cluster {}", nodes.all()));
     let mut command = sandbox.muster(format!("run {place} {options}").split_whitespace());
     let rustup = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".rustup")).filter(|path| path.exists());
@@ -38,19 +38,23 @@ fn cargo(sandbox: &Sandbox, workers: usize, tests: &str, options: &str) -> Done 
     );
     run(
         sandbox,
-        workers,
+        &vec![2; workers],
         &[("Cargo.toml", CARGO_TOML), (".gitignore", "/target\n"), ("tests/shop.rs", &tests)],
         options,
     )
 }
 
 fn go(sandbox: &Sandbox, tests: &str, options: &str) -> Option<Done> {
+    go_on(sandbox, &[2, 2], tests, options)
+}
+
+fn go_on(sandbox: &Sandbox, slots: &[u32], tests: &str, options: &str) -> Option<Done> {
     if Command::new("go").arg("version").output().is_err() {
         assert!(std::env::var_os("CI").is_none(), "CI must not pass without Go");
         return None;
     }
     let tests = format!("package shop\nimport (\"os\"; \"testing\")\nvar closed = len(os.Args) == 0\n{tests}");
-    Some(run(sandbox, 2, &[("go.mod", "module example.org/shop\n\ngo 1.19\n"), ("shop_test.go", &tests)], options))
+    Some(run(sandbox, slots, &[("go.mod", "module example.org/shop\n\ngo 1.19\n"), ("shop_test.go", &tests)], options))
 }
 
 #[test]
@@ -95,11 +99,12 @@ fn hanging_companion_does_not_hold_the_run() {
     cargo(&Sandbox::new(), 2, tests, &options).exits(0).says("2 selected = 1 passed + 1 flaky");
 }
 
+/// The second worker needs its only slot again, to confirm the timeout.
 #[test]
 fn companion_that_hangs_after_the_failure_is_stopped() {
     let tests = "func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) { if closed { t.Fatal(\"shut\") } }\n\
                  func TestC(t *testing.T) { pipe, end, _ := os.Pipe(); defer end.Close(); pipe.Read([]byte{0}) }\n";
-    let Some(done) = go(&Sandbox::new(), tests, "--timeout 2s") else { return };
+    let Some(done) = go_on(&Sandbox::new(), &[1, 1], tests, "--timeout 2s") else { return };
     done.exits(1).says("3 selected = 1 passed + 1 failed + 1 timed_out");
 }
 
@@ -133,7 +138,7 @@ fn pytest_crash_after_another_test_stays_a_crash() {
     let tests = "import os\nclass TestShop:\n    closed = []\n    def test_a(self): self.closed.append(1)\n    \
                  def test_b(self):\n        if self.closed: os.abort()\n";
     let options = format!("--python {}", python.display());
-    let done = run(&Sandbox::new(), 0, &[("pytest.ini", "[pytest]\n"), ("test_shop.py", tests)], &options);
+    let done = run(&Sandbox::new(), &[], &[("pytest.ini", "[pytest]\n"), ("test_shop.py", tests)], &options);
     done.exits(1).says("2 selected = 1 passed + 1 crashed");
 }
 
@@ -251,7 +256,7 @@ fn retry_that_does_not_run_its_test_keeps_the_failure() {
              os.mkdir('$NOTED')\n    assert 'it' == 'broken'\n"
         );
         let (sandbox, options) = (Sandbox::new(), format!("--python {} --retries 2 --junit j.xml", python.display()));
-        let done = run(&sandbox, 0, &[("pytest.ini", ""), ("test_a.py", &tests)], &options);
+        let done = run(&sandbox, &[], &[("pytest.ini", ""), ("test_a.py", &tests)], &options);
         done.exits(1).says("1 selected = 0 passed + 1 failed").says("assert 'it' == 'broken'");
         let junit = sandbox.read("project/j.xml");
         assert!(junit.contains("<failure") && junit.contains("broken") && !junit.contains("<skipped"), "{junit}");
