@@ -22,7 +22,7 @@ pub(crate) fn is_own_crash(attempt: &Attempt) -> bool {
     outcome_of(attempt) == Outcome::Crashed && attempt.report.as_ref().is_some_and(|report| report.signal != SIGKILL)
 }
 
-/// Returns how the last attempt has failed: `FILE:LINE`, or `died`. One that fails otherwise may lack other tests.
+/// Returns how the last attempt has failed: `FILE:LINE`, or `died`. The worker compares the next failure with it.
 pub(crate) fn last_failure(task: &Task, is_doubted: bool) -> Option<String> {
     let last = task.attempts().last()?;
     if has_ended_process(last) || (is_doubted && outcome_of(last) != Outcome::Failed) {
@@ -96,12 +96,12 @@ pub(crate) fn before_loss(run: &Run, index: u32, task: &Task, item: &str) -> Vec
     passed.map(|(_, name)| name).take_while(fits).collect()
 }
 
-/// Where a test has run, compared with the last attempt of a later one.
+/// Selects the earlier files of a failed test by the worker that has run them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ran {
-    /// It may have caused the failure. A broken worker passes nothing, so its failures cost no such check.
+    /// These files may have caused the failure. A broken worker passes nothing, so it has none.
     OnItsWorker,
-    /// That worker may have repeated it, because the later test needs it.
+    /// The failed test may need these files.
     Elsewhere,
 }
 

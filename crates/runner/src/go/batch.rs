@@ -137,7 +137,7 @@ impl<'a> BatchProcess<'a> {
                     let (has_died, has_timed_out) = (!self.finished && end.code != Some(0), self.has_timed_out());
                     self.over(runner, end)?;
                     let repeated = if has_died || !self.tests.is_empty() { runner.program_died()? } else { Vec::new() };
-                    // Tests that were too long for -timeout would be so again.
+                    // Repeating the earlier tests could reach -timeout again.
                     let repeated = repeated.into_iter().filter(|_| !has_timed_out);
                     self.tests.extend(repeated.map(|item| (item.name().to_owned(), Test::new(item, false))));
                     return runner.flush();

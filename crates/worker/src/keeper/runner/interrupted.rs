@@ -116,7 +116,7 @@ impl Keeper {
     pub(super) fn note_stop(&mut self, runner: &Runner) {
         if let Some(program) = held_by(runner).next().and_then(|start| self.shared_program(start)) {
             program.was_stopped = true;
-            // One of them would end the next check, too.
+            // A test that was running may hang again, so checks leave it out.
             program.kills.extend(runner.running().map(|current| (name_of(&current.start), u32::MAX)));
         }
     }
@@ -153,7 +153,7 @@ impl Keeper {
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
             Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
             Outcome::Skipped if !skips_itself => {}
-            // It was a suspect, and has shown that it is the cause.
+            // A suspect that crashes alone is the cause of the crash.
             Outcome::Crashed if start.isolate => {}
             Outcome::Failed | Outcome::Crashed | Outcome::Skipped if !is_final && program.doubts(start, result) => {
                 return program.check(name_of(start));
