@@ -352,6 +352,20 @@ fn nocapture_shows_what_loggers_print() {
     }
 }
 
+#[test]
+fn loggers_lose_no_line_while_other_tests_end() {
+    let project = Project::new("killers");
+    let logs = "static ENDED: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);\n\
+        use std::sync::atomic::Ordering::SeqCst;\n\
+        #[test] fn a_logs() { let mut lines = 0; while ENDED.load(SeqCst) < 300 && lines < 500_000 {\n\
+        std::io::Write::write_all(&mut std::io::stderr(), b\"LOG\\n\").unwrap(); lines += 1 }\n\
+        std::fs::write(\"lines\", lines.to_string()).unwrap() }\n";
+    let others: String = (0..300).map(|n| format!("#[test] fn b{n}() {{ ENDED.fetch_add(1, SeqCst); }}\n")).collect();
+    project.sandbox.write("tests/one.rs", &format!("{logs}{others}"));
+    let done = project.run(&["--slots", "2", "--", "--test", "one", "--", "--nocapture"]).exits(0);
+    assert_eq!([done.stdout.matches("LOG").count().to_string()], project.sandbox.lines("lines")[..]);
+}
+
 /// Tests that redirect their standard output, as with the crate gag, need `--nocapture`.
 #[test]
 fn nocapture_lets_tests_redirect_output() {

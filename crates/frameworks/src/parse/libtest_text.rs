@@ -4,6 +4,8 @@ use super::text::{find, one_line, place, rfind, without_newline};
 
 const FAILURES: &[u8] = b"failures:";
 const SUCCESSES: &[u8] = b"successes:";
+/// Text between a test's name and its verdict.
+const DOTS: &[u8] = b" ... ";
 /// Failed doc tests that a message names.
 const DOC_TESTS_NAMED: usize = 3;
 
@@ -69,18 +71,12 @@ pub fn past_capture(printed: &[u8]) -> Vec<u8> {
             break;
         }
         before = text;
-        let says_how = |line: &[u8]| {
-            let behind = find(line, b" ... ").map(|at| &line[at + 5..]);
-            let words: [&[u8]; 3] = [b"ok", b"FAILED", b"ignored"];
-            behind.is_some_and(|behind| words.iter().any(|word| behind.starts_with(word)))
-        };
         let is_frame = (text.starts_with(b"running ") && (text.ends_with(b" test") || text.ends_with(b" tests")))
             || text.ends_with(b"`--logfile` is deprecated")
             || (text.starts_with(b"test ") && text.ends_with(b" has been running for over 60 seconds"));
-        // Output without a line end is followed by the harness's next report in the same line.
-        match find(line, b"test ").filter(|at| says_how(&line[*at..])) {
-            Some(0) => {}
-            Some(at) => kept.extend_from_slice(&[&line[..at], b"\n"].concat()),
+        match around_report(line) {
+            Some((b"", b"")) => {}
+            Some((ahead, behind)) => kept.extend_from_slice(&[ahead, behind, b"\n"].concat()),
             None if is_frame || (text.is_empty() && kept.is_empty()) => {}
             None => kept.extend_from_slice(line),
         }
@@ -90,6 +86,32 @@ pub fn past_capture(printed: &[u8]) -> Vec<u8> {
         kept.push(b'\n');
     }
     kept
+}
+
+/// Returns the text ahead of and behind `test NAME ... VERDICT`, if the line has such a report. The harness writes it
+/// in several parts, so other threads can print into its line.
+fn around_report(line: &[u8]) -> Option<(&[u8], &[u8])> {
+    let line = without_newline(line);
+    let mut dots = line.windows(DOTS.len()).enumerate().filter(|(_, window)| *window == DOTS);
+    dots.find_map(|(at, _)| Some((ahead_of_name(&line[..at])?, behind_verdict(&line[at + DOTS.len()..])?)))
+}
+
+/// Returns `text` without the `test NAME` at its end.
+fn ahead_of_name(text: &[u8]) -> Option<&[u8]> {
+    let text = text.strip_suffix(b" - should panic").unwrap_or(text);
+    text[..rfind(text, b" ")?].strip_suffix(b"test")
+}
+
+/// Returns `text` without the verdict at its start, and without the time of `--report-time`.
+fn behind_verdict(text: &[u8]) -> Option<&[u8]> {
+    if text.starts_with(b"ignored, ") {
+        // The reason is free text, so its end is not known.
+        return Some(b"");
+    }
+    let verdicts: [&[u8]; 4] = [b"ok", b"FAILED (time limit exceeded)", b"FAILED", b"ignored"];
+    let behind = verdicts.iter().find_map(|verdict| text.strip_prefix(*verdict))?;
+    let behind_time = behind.strip_prefix(b" <").and_then(|time| Some(&time[find(time, b"s>")? + 2..]));
+    Some(behind_time.unwrap_or(behind))
 }
 
 /// The harness writes a test's name and its verdict separately. So `printed` may begin or end between them.
@@ -129,6 +151,20 @@ mod tests {
     fn halves_of_reports_are_not_test_output() {
         assert_eq!(past_capture(b"FAILED\ntest a ... ok\ntest b ... "), b"");
         assert_eq!(past_capture(b"ok\nthe child says\nok\ntest b ... "), b"the child says\nok\n");
+    }
+
+    #[test]
+    fn output_behind_a_verdict_is_kept() {
+        for verdict in ["ok", "FAILED", "ignored", "ok <0.012s>", "FAILED (time limit exceeded) <2.000s>"] {
+            let printed = format!("test a ... {verdict}DEBUG it\n\ntest b ... {verdict}\n");
+            assert_eq!(past_capture(printed.as_bytes()), b"DEBUG it\n", "{verdict}");
+        }
+    }
+
+    #[test]
+    fn output_before_a_report_is_kept_whole() {
+        assert_eq!(past_capture(b"a test waits ... 1test my_test - should panic ... ok\n"), b"a test waits ... 1\n");
+        assert_eq!(past_capture(b"the test of the disk ... ok\n"), b"the test of the disk ... ok\n");
     }
 
     #[test]
