@@ -72,7 +72,7 @@ pub(super) fn silent<'a>(from: impl Read, failed: &[(&'a str, &Path)]) -> io::Re
 pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
     let Wanted { failed, silent, passed, in_turn } = wanted;
     let mut from = BufReader::with_capacity(READ_BYTES, from);
-    let mut outputs = Outputs { paths: failed.iter().chain(passed).copied().collect(), open: None };
+    let mut outputs = Outputs::new(failed.iter().chain(passed).copied());
     let passed: BTreeSet<&str> = passed.iter().map(|(name, _)| *name).collect();
     let (mut part, mut found, mut line) = (Part::Nobody, 0, Vec::new());
     loop {
@@ -87,7 +87,9 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
         let mut rest = &line[..];
         match part {
             Part::Nobody | Part::Raw(_) | Part::Successes if text == FAILURES => part = Part::Failures,
-            Part::Nobody | Part::Raw(_) if text == SUCCESSES && !passed.is_empty() => part = Part::Successes,
+            Part::Nobody | Part::Raw(_) if text == SUCCESSES && (!passed.is_empty() || outputs.may_be_over()) => {
+                part = Part::Successes
+            }
             Part::Nobody | Part::Raw(_) => {
                 if let Some((name, behind)) = in_turn.then(|| begun(&line, &outputs.paths)).flatten() {
                     part = name.map_or(Part::Nobody, Part::Raw);
@@ -113,7 +115,7 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
             Part::Over => {}
         }
         match part {
-            Part::Raw(name) if !is_verdict(rest) => outputs.add(name, rest)?,
+            Part::Raw(name) => outputs.add_raw(name, rest)?,
             Part::Captured(name) | Part::Shown(name) => outputs.add(name, rest)?,
             _ => {}
         }
@@ -126,8 +128,8 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
 /// Does the same as [`split`] for tests that ran one after another without capture. The harness prints no sections then.
 pub(super) fn split_uncaptured<'a>(from: impl Read, tests: &[(&'a str, &'a Path)]) -> io::Result<()> {
     let mut from = BufReader::with_capacity(READ_BYTES, from);
-    let mut outputs = Outputs { paths: tests.iter().copied().collect(), open: None };
-    let (mut part, mut line, mut is_over) = (Part::Nobody, Vec::new(), false);
+    let mut outputs = Outputs::new(tests.iter().copied());
+    let (mut part, mut line, mut was_empty) = (Part::Nobody, Vec::new(), false);
     loop {
         line.clear();
         let whole = read_line(&mut from, &mut line)?;
@@ -137,14 +139,12 @@ pub(super) fn split_uncaptured<'a>(from: impl Read, tests: &[(&'a str, &'a Path)
         let mut rest = &line[..];
         if let Some((name, behind)) = begun(&line, &outputs.paths) {
             (part, rest) = (name.map_or(Part::Nobody, Part::Raw), behind);
-        } else if is_over && (line.trim_ascii() == FAILURES || line.starts_with(b"test result: ")) {
+        } else if was_empty && (line.trim_ascii() == FAILURES || line.starts_with(b"test result: ")) {
             part = Part::Over;
         }
-        is_over = is_verdict(rest);
-        if let Part::Raw(name) = part
-            && !is_over
-        {
-            outputs.add(name, rest)?;
+        was_empty = line == b"\n";
+        if let Part::Raw(name) = part {
+            outputs.add_raw(name, rest)?;
         }
         if !whole {
             copy_rest_of_line(&mut from, &part, &mut outputs)?;
@@ -167,9 +167,9 @@ fn header(line: &[u8]) -> Option<&str> {
     str::from_utf8(inner.strip_suffix(b" - should panic").unwrap_or(inner)).ok()
 }
 
-/// Returns true if the harness writes this after `test NAME ... ` when the test is over.
-fn is_verdict(line: &[u8]) -> bool {
-    matches!(line.trim_ascii(), b"FAILED" | b"ok" | b"")
+/// Returns the start of a line that ends as the harness ends a test.
+fn before_verdict(line: &[u8]) -> Option<&[u8]> {
+    line.strip_suffix(b"ok\n").or_else(|| line.strip_suffix(b"FAILED\n"))
 }
 
 /// Reads a line up to the size limit. Returns `false` if the line continues.
@@ -196,13 +196,60 @@ fn copy_rest_of_line<'a>(from: &mut impl BufRead, part: &Part<'a>, outputs: &mut
 struct Outputs<'a> {
     paths: BTreeMap<&'a str, &'a Path>,
     open: Option<(&'a str, io::BufWriter<File>)>,
+    held: Option<Held<'a>>,
+}
+
+/// A line that ends with a verdict, and the empty lines after it. The verdict is the test's own text if more follows.
+struct Held<'a> {
+    name: &'a str,
+    line: Vec<u8>,
+    empty_lines: usize,
 }
 
 impl<'a> Outputs<'a> {
+    fn new(tests: impl Iterator<Item = (&'a str, &'a Path)>) -> Self {
+        Self { paths: tests.collect(), open: None, held: None }
+    }
+
+    /// Returns true if the last lines are like those with which the harness ends its last test.
+    fn may_be_over(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| held.empty_lines > 0)
+    }
+
+    /// Adds a line that follows `test NAME ... `. The harness's verdict is left out.
+    fn add_raw(&mut self, name: &'a str, line: &[u8]) -> io::Result<()> {
+        if let Some(mut held) = self.held.take_if(|held| held.name == name) {
+            if line == b"\n" {
+                held.empty_lines += 1;
+                self.held = Some(held);
+                return Ok(());
+            }
+            self.write(name, &held.line)?;
+            (0..held.empty_lines).try_for_each(|_| self.write(name, b"\n"))?;
+        }
+        if before_verdict(line).is_none() {
+            return self.add(name, line);
+        }
+        self.drop_verdict()?;
+        self.held = Some(Held { name, line: line.to_vec(), empty_lines: 0 });
+        Ok(())
+    }
+
     fn add(&mut self, name: &'a str, bytes: &[u8]) -> io::Result<()> {
+        self.drop_verdict()?;
+        self.write(name, bytes)
+    }
+
+    fn drop_verdict(&mut self) -> io::Result<()> {
+        let Some(Held { name, line, .. }) = self.held.take() else { return Ok(()) };
+        let own = before_verdict(&line).filter(|own| !own.is_empty());
+        own.map_or(Ok(()), |own| self.write(name, &[own, b"\n"].concat()))
+    }
+
+    fn write(&mut self, name: &'a str, bytes: &[u8]) -> io::Result<()> {
         let Some(path) = self.paths.get(name).copied() else { return Ok(()) };
         if self.open.as_ref().is_none_or(|(open, _)| *open != name) {
-            self.close()?;
+            self.flush()?;
             let file = File::options().create(true).append(true).open(path)?;
             self.open = Some((name, io::BufWriter::new(file)));
         }
@@ -210,6 +257,11 @@ impl<'a> Outputs<'a> {
     }
 
     fn close(&mut self) -> io::Result<()> {
+        self.drop_verdict()?;
+        self.flush()
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
         self.open.take().map_or(Ok(()), |(_, mut file)| file.flush())
     }
 }
@@ -263,6 +315,21 @@ test result: FAILED. 2 passed; 2 failed;
             "child says\nmore of the child\n\nthread 'b' (12) panicked at src/lib.rs:3:5:\nfailures:\n---- d stdout ----\n"
         );
         assert_eq!(outputs[1], "note: test did not panic as expected\n\n");
+    }
+
+    #[test]
+    fn lines_that_look_like_verdicts_are_kept() {
+        let own = "ok\n\nFAILED\n\n\nno line end";
+        let printed = format!("test a ... {own}FAILED\ntest b ... FAILED\n\nsuccesses:\n\nsuccesses:\n\nfailures:\n");
+        assert_eq!(outputs(&printed, &["a", "b"]).1, [format!("{own}\n"), String::new()]);
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let (a, b) = (dir.path().join("a"), dir.path().join("b"));
+        let printed = format!("test a ... {own}ok\ntest b ... \nok\n\ntest result: ok.\n");
+        split_uncaptured(printed.as_bytes(), &[("a", &a), ("b", &b)]).expect("readable and writable");
+        assert_eq!(
+            [a, b].map(|path| std::fs::read_to_string(path).expect("written")),
+            [format!("{own}\n"), "\n".into()]
+        );
     }
 
     #[test]
