@@ -258,6 +258,11 @@ impl GoText {
     }
 }
 
+/// Returns true if Go can print this line about its tests.
+pub(super) fn is_frame(line: &[u8]) -> bool {
+    Frame::of(line).is_some()
+}
+
 /// Returns true if this line shows that a test continues after it was reported.
 fn goes_on(id: &str, frame: &Frame) -> bool {
     let is_inside = |name: &str| name.strip_prefix(id).is_some_and(|rest| rest.starts_with('/'));

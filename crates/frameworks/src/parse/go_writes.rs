@@ -5,7 +5,7 @@
 //! Writes can also arrive joined: after a write through `/dev/stderr`, or if `TestMain` copies the output. Go's lines
 //! are then found only where they begin a line.
 
-use super::go_text::MARKER;
+use super::go_text::{MARKER, is_frame};
 use super::text::find;
 use super::{Event, Format, Reader};
 
@@ -63,7 +63,7 @@ impl GoWrites {
                 at_line = false;
                 break;
             }
-            if at_line && line.trim_ascii_start().starts_with(b"--- ") {
+            if at_line && line.trim_ascii_start().starts_with(b"--- ") && needs_marker(line) {
                 self.marked.read(&[MARKER], events);
             }
             self.marked.read(line, events);
@@ -84,7 +84,7 @@ impl GoWrites {
             }
             let is_report = line.starts_with(b"--- ") || self.in_report && line.trim_ascii_start().starts_with(b"--- ");
             self.in_report = is_report || self.in_report && line.starts_with(b" ");
-            if !is_copy && (is_report || is_update(line)) {
+            if !is_copy && (is_report || is_update(line)) && needs_marker(line) {
                 self.marked.read(&[MARKER], events);
             }
             let before = events.len();
@@ -132,10 +132,23 @@ fn is_update(write: &[u8]) -> bool {
     !line.contains(&b'\n') && (line.starts_with(b"=== ") || matches!(line, b"PASS" | b"FAIL"))
 }
 
+/// Returns false for a line that only begins like one of Go, such as `--- Step 1 ---`. A marker would show in the output.
+fn needs_marker(line: &[u8]) -> bool {
+    if line.ends_with(b"\n") {
+        is_frame(line)
+    } else {
+        may_begin_with(line, &["--- PASS: ", "--- FAIL: ", "--- SKIP: ", "--- BENCH: "])
+    }
+}
+
 /// Returns true if a line of Go can begin with these bytes.
 fn may_be_of_go(begun: &[u8]) -> bool {
+    may_begin_with(begun, &["=== ", "--- ", "PASS", "FAIL"])
+}
+
+fn may_begin_with(begun: &[u8], words: &[&str]) -> bool {
     let begun = begun.trim_ascii_start();
-    [b"=== ", b"--- ", b"PASS", b"FAIL"].iter().any(|word| word.iter().zip(begun).all(|(is, wanted)| is == wanted))
+    words.iter().any(|word| word.bytes().zip(begun).all(|(wanted, is)| wanted == *is))
 }
 
 /// Returns true for `--- PASS: TestX (0.00s)`. All lines after it are indented, except the output of an example.
@@ -241,6 +254,19 @@ mod tests {
             writes.extend([report.as_str(), "PASS\n"]);
             assert_eq!(ends(&writes).len(), 201, "{shift}");
         }
+    }
+
+    #[test]
+    fn headings_of_a_test_get_no_marker() {
+        let own =
+            ["=== Results ===\n", "--- a/file\n", "x\n--- Step 2 ---\n", "--- FAIL: two words\n", "--- step: ", "1\n"];
+        let writes =
+            [&["=== RUN   ExampleX\n"], &own[..], &["--- FAIL: ExampleX (0.00s)\ngot:\n--- b\n", "FAIL\n"]].concat();
+        let (mut reader, mut events) = (GoWrites::new(PART_BYTES), Vec::new());
+        writes.iter().for_each(|write| reader.read(write.as_bytes(), &mut events));
+        reader.end(&mut events);
+        let bytes = |event| if let Event::Output { bytes, .. } = event { bytes } else { Vec::new() };
+        assert_eq!(String::from_utf8(events.into_iter().flat_map(bytes).collect()), Ok(writes.concat()));
     }
 
     #[test]
