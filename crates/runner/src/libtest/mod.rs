@@ -14,6 +14,7 @@ mod flight;
 mod log;
 mod mimic;
 mod mimic_log;
+mod output_files;
 mod plain;
 mod results;
 mod sections;

@@ -3,11 +3,11 @@
 //! Output that bypassed the capture (for example of a program that a test ran) comes earlier. It follows `test NAME ...
 //! ` if tests run one after another; otherwise it can be anywhere.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::collections::BTreeSet;
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+use super::output_files::OutputFiles;
 use crate::limits::{LINE_BYTES_MAX, READ_BYTES};
 
 const FAILURES: &[u8] = b"failures:";
@@ -19,16 +19,10 @@ enum Part<'a> {
     Nobody,
     /// Output of a test that bypassed the capture.
     Raw(&'a str),
-    /// The beginning of the harness's sections for passed tests.
-    Successes,
     /// The captured output of a test that passed.
     Shown(&'a str),
-    /// The beginning of the harness's sections for failed tests.
-    Failures,
     /// The captured output of a failed test.
     Captured(&'a str),
-    /// The list of names at the end.
-    Over,
 }
 
 /// Tests whose output is wanted, and the files for this output.
@@ -47,223 +41,141 @@ pub(super) struct Wanted<'a> {
 /// Returns the failed tests that the harness lists at its end, but gives no section. They have printed nothing, like one
 /// that returns `ExitCode::FAILURE`.
 pub(super) fn silent<'a>(from: impl Read, failed: &[(&'a str, &Path)]) -> io::Result<BTreeSet<&'a str>> {
-    let mut from = BufReader::with_capacity(READ_BYTES, from);
+    let mut lines = Lines::new(from)?;
     let mut lacking: BTreeSet<&str> = failed.iter().map(|(name, _)| *name).collect();
-    let (mut listed, mut is_list, mut line) = (BTreeSet::new(), false, Vec::new());
+    let (mut in_list, mut is_list) = (BTreeSet::new(), false);
     while !lacking.is_empty() {
-        line.clear();
-        read_line(&mut from, &mut line)?;
-        if line.is_empty() {
-            break;
-        }
-        let text = line.strip_suffix(b"\n").unwrap_or(&line);
-        if let Some(name) = header(text) {
+        let Some(line) = lines.next()? else { break };
+        if let Some(name) = line.header() {
             lacking.remove(name);
         }
-        let name = text.strip_prefix(b"    ").filter(|_| is_list);
-        is_list = name.is_some() || text == FAILURES;
-        listed.extend(name.and_then(|name| lacking.get(str::from_utf8(name).ok()?)).copied());
+        let name = listed(line.bytes).filter(|_| is_list);
+        is_list = name.is_some() || line.is(FAILURES);
+        in_list.extend(name.and_then(|name| lacking.get(name)).copied());
     }
-    Ok(&listed & &lacking)
+    Ok(&in_list & &lacking)
 }
 
 /// Copies the output of each wanted test to its file. `from` is everything that the process printed. Returns the number
 /// of failed tests, from the first one on, whose output is complete. If the process died early, sections are missing.
 pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
     let Wanted { failed, silent, passed, in_turn } = wanted;
-    let mut from = BufReader::with_capacity(READ_BYTES, from);
-    let mut outputs = Outputs::new(failed.iter().chain(passed).copied());
+    let (mut lines, mut files) = (Lines::new(from)?, OutputFiles::new(failed.iter().chain(passed).copied()));
     let passed: BTreeSet<&str> = passed.iter().map(|(name, _)| *name).collect();
-    let (mut part, mut found, mut line) = (Part::Nobody, 0, Vec::new());
+    let (mut part, mut found, mut has_failures, mut has_successes) = (Part::Nobody, 0, false, false);
     loop {
         found += failed[found..].iter().take_while(|(name, _)| silent.contains(name)).count();
-        line.clear();
-        let whole = read_line(&mut from, &mut line)?;
-        if line.is_empty() {
-            outputs.close()?;
-            return Ok(found);
-        }
-        let text = line.strip_suffix(b"\n").unwrap_or(&line);
-        let mut rest = &line[..];
-        match part {
-            Part::Nobody | Part::Raw(_) | Part::Successes if text == FAILURES => part = Part::Failures,
-            Part::Nobody | Part::Raw(_) if text == SUCCESSES && (!passed.is_empty() || outputs.may_be_over()) => {
-                part = Part::Successes
+        let Some(line) = lines.next()? else { return files.close().map(|()| found) };
+        let (next_failed, mut rest) = (failed.get(found).map(|(name, _)| *name), line.bytes);
+        has_failures |= line.is(FAILURES);
+        has_successes |= line.is(SUCCESSES);
+        if let Some(name) = line.header() {
+            if let Some(name) = next_failed.filter(|next| has_failures && *next == name) {
+                (part, found) = (Part::Captured(name), found + 1);
+                continue;
+            } else if let Some(name) = passed.get(name).filter(|_| has_successes && !matches!(part, Part::Captured(_)))
+            {
+                part = Part::Shown(name);
+                continue;
             }
+        }
+        let ends_sections = |heading| line.is(heading) && line.opens_list_of(&files);
+        match part {
+            Part::Raw(_) if line.follows_tests() && files.may_be_over() => part = Part::Nobody,
             Part::Nobody | Part::Raw(_) => {
-                if let Some((name, behind)) = in_turn.then(|| begun(&line, &outputs.paths)).flatten() {
-                    part = name.map_or(Part::Nobody, Part::Raw);
-                    rest = behind;
+                if let Some((name, behind)) = in_turn.then(|| begun(line.bytes, &files)).flatten() {
+                    (part, rest) = (name.map_or(Part::Nobody, Part::Raw), behind);
                 }
             }
-            Part::Successes | Part::Shown(_) if text == SUCCESSES => part = Part::Nobody,
-            Part::Successes | Part::Shown(_) => {
-                if let Some(name) = header(text).and_then(|name| passed.get(name)) {
-                    part = Part::Shown(name);
-                    continue;
-                }
-            }
-            Part::Failures | Part::Captured(_) => {
-                let next = failed.get(found).map(|(name, _)| *name);
-                if let Some(name) = next.filter(|name| header(text) == Some(name)) {
-                    (part, found) = (Part::Captured(name), found + 1);
-                    continue;
-                } else if next.is_none() && text == FAILURES {
-                    part = Part::Over;
-                }
-            }
-            Part::Over => {}
+            Part::Shown(_) if ends_sections(SUCCESSES) => part = Part::Nobody,
+            Part::Captured(_) if next_failed.is_none() && ends_sections(FAILURES) => part = Part::Nobody,
+            Part::Shown(_) | Part::Captured(_) => {}
         }
         match part {
-            Part::Raw(name) => outputs.add_raw(name, rest)?,
-            Part::Captured(name) | Part::Shown(name) => outputs.add(name, rest)?,
-            _ => {}
-        }
-        if !whole {
-            copy_rest_of_line(&mut from, &part, &mut outputs)?;
+            Part::Raw(name) => files.add_raw(name, rest)?,
+            Part::Captured(name) | Part::Shown(name) => files.add(name, rest)?,
+            Part::Nobody => {}
         }
     }
 }
 
 /// Does the same as [`split`] for tests that ran one after another without capture. The harness prints no sections then.
 pub(super) fn split_uncaptured<'a>(from: impl Read, tests: &[(&'a str, &'a Path)]) -> io::Result<()> {
-    let mut from = BufReader::with_capacity(READ_BYTES, from);
-    let mut outputs = Outputs::new(tests.iter().copied());
-    let (mut part, mut line, mut was_empty) = (Part::Nobody, Vec::new(), false);
-    loop {
-        line.clear();
-        let whole = read_line(&mut from, &mut line)?;
-        if line.is_empty() {
-            return outputs.close();
+    let (mut lines, mut files) = (Lines::new(from)?, OutputFiles::new(tests.iter().copied()));
+    let mut running = None;
+    while let Some(line) = lines.next()? {
+        let mut rest = line.bytes;
+        if let Some(begins) = begun(line.bytes, &files) {
+            (running, rest) = begins;
+        } else if line.follows_tests() && files.may_be_over() {
+            running = None;
         }
-        let mut rest = &line[..];
-        if let Some((name, behind)) = begun(&line, &outputs.paths) {
-            (part, rest) = (name.map_or(Part::Nobody, Part::Raw), behind);
-        } else if was_empty && (line.trim_ascii() == FAILURES || line.starts_with(b"test result: ")) {
-            part = Part::Over;
-        }
-        was_empty = line == b"\n";
-        if let Part::Raw(name) = part {
-            outputs.add_raw(name, rest)?;
-        }
-        if !whole {
-            copy_rest_of_line(&mut from, &part, &mut outputs)?;
-        }
+        running.map_or(Ok(()), |name| files.add_raw(name, rest))?;
     }
+    files.close()
 }
 
 /// Parses `test NAME ... `. Returns the name if it is one of these tests, and the text after it.
-fn begun<'a, 'b>(line: &'b [u8], tests: &BTreeMap<&'a str, &Path>) -> Option<(Option<&'a str>, &'b [u8])> {
+fn begun<'a, 'b>(line: &'b [u8], files: &OutputFiles<'a>) -> Option<(Option<&'a str>, &'b [u8])> {
     let line = line.strip_prefix(b"test ")?;
     let at = line.windows(5).position(|window| window == b" ... ")?;
     let said = line[..at].strip_suffix(b" - should panic").unwrap_or(&line[..at]);
-    let name = str::from_utf8(said).ok().and_then(|said| tests.get_key_value(said)).map(|(name, _)| *name);
+    let name = str::from_utf8(said).ok().and_then(|said| files.name(said));
     Some((name, &line[at + 5..]))
 }
 
-/// Returns the name in `---- NAME stdout ----`.
-fn header(line: &[u8]) -> Option<&str> {
-    let inner = line.strip_prefix(b"---- ")?.strip_suffix(b" stdout ----")?;
-    str::from_utf8(inner.strip_suffix(b" - should panic").unwrap_or(inner)).ok()
-}
-
-/// Returns the start of a line that ends as the harness ends a test.
-fn before_verdict(line: &[u8]) -> Option<&[u8]> {
-    line.strip_suffix(b"ok\n").or_else(|| line.strip_suffix(b"FAILED\n"))
-}
-
-/// Reads a line up to the size limit. Returns `false` if the line continues.
-fn read_line(from: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<bool> {
-    from.take(LINE_BYTES_MAX as u64).read_until(b'\n', line)?;
-    Ok(line.len() < LINE_BYTES_MAX || line.ends_with(b"\n"))
-}
-
-fn copy_rest_of_line<'a>(from: &mut impl BufRead, part: &Part<'a>, outputs: &mut Outputs<'a>) -> io::Result<()> {
-    let mut line = Vec::new();
-    loop {
-        line.clear();
-        let whole = read_line(from, &mut line)?;
-        if let Part::Raw(name) | Part::Captured(name) | Part::Shown(name) = part {
-            outputs.add(name, &line)?;
-        }
-        if whole {
-            return Ok(());
-        }
-    }
-}
-
-/// The output files, of which at most one is open.
-struct Outputs<'a> {
-    paths: BTreeMap<&'a str, &'a Path>,
-    open: Option<(&'a str, io::BufWriter<File>)>,
-    held: Option<Held<'a>>,
-}
-
-/// A line that ends with a verdict, and the empty lines after it. The verdict is the test's own text if more follows.
-struct Held<'a> {
-    name: &'a str,
+/// Reads lines, and looks one ahead. A line above the size limit comes in parts.
+struct Lines<R> {
+    from: BufReader<R>,
     line: Vec<u8>,
-    empty_lines: usize,
+    next: Vec<u8>,
 }
 
-impl<'a> Outputs<'a> {
-    fn new(tests: impl Iterator<Item = (&'a str, &'a Path)>) -> Self {
-        Self { paths: tests.collect(), open: None, held: None }
+struct Line<'a> {
+    bytes: &'a [u8],
+    next: &'a [u8],
+}
+
+impl<R: Read> Lines<R> {
+    fn new(from: R) -> io::Result<Self> {
+        let mut lines = Self { from: BufReader::with_capacity(READ_BYTES, from), line: Vec::new(), next: Vec::new() };
+        lines.next()?;
+        Ok(lines)
     }
 
-    /// Returns true if the last lines are like those with which the harness ends its last test.
-    fn may_be_over(&self) -> bool {
-        self.held.as_ref().is_some_and(|held| held.empty_lines > 0)
+    fn next(&mut self) -> io::Result<Option<Line<'_>>> {
+        std::mem::swap(&mut self.line, &mut self.next);
+        self.next.clear();
+        (&mut self.from).take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut self.next)?;
+        Ok((!self.line.is_empty()).then_some(Line { bytes: &self.line, next: &self.next }))
+    }
+}
+
+impl<'a> Line<'a> {
+    fn is(&self, text: &[u8]) -> bool {
+        self.bytes.strip_suffix(b"\n") == Some(text)
     }
 
-    /// Adds a line that follows `test NAME ... `. The harness's verdict is left out.
-    fn add_raw(&mut self, name: &'a str, line: &[u8]) -> io::Result<()> {
-        if let Some(mut held) = self.held.take_if(|held| held.name == name) {
-            if line == b"\n" {
-                held.empty_lines += 1;
-                self.held = Some(held);
-                return Ok(());
-            }
-            self.write(name, &held.line)?;
-            (0..held.empty_lines).try_for_each(|_| self.write(name, b"\n"))?;
-        }
-        if before_verdict(line).is_none() {
-            return self.add(name, line);
-        }
-        self.drop_verdict()?;
-        self.held = Some(Held { name, line: line.to_vec(), empty_lines: 0 });
-        Ok(())
+    /// Returns the name in `---- NAME stdout ----`.
+    fn header(&self) -> Option<&'a str> {
+        let inner = self.bytes.strip_prefix(b"---- ")?.strip_suffix(b" stdout ----\n")?;
+        str::from_utf8(inner.strip_suffix(b" - should panic").unwrap_or(inner)).ok()
     }
 
-    fn add(&mut self, name: &'a str, bytes: &[u8]) -> io::Result<()> {
-        self.drop_verdict()?;
-        self.write(name, bytes)
+    /// Returns true if the harness can print this line first when all tests are over.
+    fn follows_tests(&self) -> bool {
+        (self.is(FAILURES) || self.is(SUCCESSES) || self.bytes.starts_with(b"test result: ")) && self.next == b"\n"
     }
 
-    fn drop_verdict(&mut self) -> io::Result<()> {
-        let Some(Held { name, line, .. }) = self.held.take() else { return Ok(()) };
-        let own = before_verdict(&line).filter(|own| !own.is_empty());
-        own.map_or(Ok(()), |own| self.write(name, &[own, b"\n"].concat()))
+    /// Tests print the harness's headings, too. Only its own are followed by names of tests.
+    fn opens_list_of(&self, files: &OutputFiles<'_>) -> bool {
+        listed(self.next).is_some_and(|name| files.name(name).is_some())
     }
+}
 
-    fn write(&mut self, name: &'a str, bytes: &[u8]) -> io::Result<()> {
-        let Some(path) = self.paths.get(name).copied() else { return Ok(()) };
-        if self.open.as_ref().is_none_or(|(open, _)| *open != name) {
-            self.flush()?;
-            let file = File::options().create(true).append(true).open(path)?;
-            self.open = Some((name, io::BufWriter::new(file)));
-        }
-        self.open.as_mut().map_or(Ok(()), |(_, file)| file.write_all(bytes))
-    }
-
-    fn close(&mut self) -> io::Result<()> {
-        self.drop_verdict()?;
-        self.flush()
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.open.take().map_or(Ok(()), |(_, mut file)| file.flush())
-    }
+/// Returns the name in a line of the harness's list of tests.
+fn listed(line: &[u8]) -> Option<&str> {
+    str::from_utf8(line.strip_prefix(b"    ")?.strip_suffix(b"\n")?).ok()
 }
 
 #[cfg(test)]
@@ -320,16 +232,36 @@ test result: FAILED. 2 passed; 2 failed;
     #[test]
     fn lines_that_look_like_verdicts_are_kept() {
         let own = "ok\n\nFAILED\n\n\nno line end";
-        let printed = format!("test a ... {own}FAILED\ntest b ... FAILED\n\nsuccesses:\n\nsuccesses:\n\nfailures:\n");
+        let printed = format!(
+            "test a ... {own}FAILED\ntest b ... FAILED\n\nsuccesses:\n\nsuccesses:\n\nfailures:\n\nfailures:\n"
+        );
         assert_eq!(outputs(&printed, &["a", "b"]).1, [format!("{own}\n"), String::new()]);
         let dir = tempfile::tempdir().expect("a temporary directory");
         let (a, b) = (dir.path().join("a"), dir.path().join("b"));
-        let printed = format!("test a ... {own}ok\ntest b ... \nok\n\ntest result: ok.\n");
+        let printed = format!("test a ... {own}ok\ntest b ... \nok\n\ntest result: ok.\n\n");
         split_uncaptured(printed.as_bytes(), &[("a", &a), ("b", &b)]).expect("readable and writable");
         assert_eq!(
             [a, b].map(|path| std::fs::read_to_string(path).expect("written")),
             [format!("{own}\n"), "\n".into()]
         );
+    }
+
+    #[test]
+    fn headings_that_a_test_prints_end_no_section() {
+        let own = "\nfailures:\n    case 1\n\nsuccesses:\n\nthe reason\n";
+        let lists = format!(
+            "\nsuccesses:\n\n---- a stdout ----\n{own}\nsuccesses:\n    a\n\
+             \nfailures:\n\n---- b stdout ----\n{own}\nfailures:\n    b\n\ntest result: FAILED.\n"
+        );
+        let printed = format!("test a ... {own}ok\ntest b ... {own}FAILED\n{lists}");
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let [a, b, c, d] = ["a", "b", "c", "d"].map(|name| dir.path().join(name));
+        let wanted = Wanted { failed: &[("b", &b)], silent: &BTreeSet::new(), passed: &[("a", &a)], in_turn: true };
+        assert_eq!(split(printed.as_bytes(), wanted).expect("readable and writable"), 1);
+        split_uncaptured(printed.as_bytes(), &[("a", &c), ("b", &d)]).expect("readable and writable");
+        let both = format!("{own}{own}\n");
+        let written = [a, b, c, d].map(|path| std::fs::read_to_string(path).expect("written"));
+        assert_eq!(written, [&both, &both, own, own]);
     }
 
     #[test]
