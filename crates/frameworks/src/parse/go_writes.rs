@@ -11,6 +11,8 @@ use super::{Event, Format, Reader};
 
 /// Number of spaces before the reports of subtests in a test's report.
 const INDENT: usize = 4;
+/// Beginnings of the lines of a report.
+const REPORTS: [&str; 4] = ["--- PASS: ", "--- FAIL: ", "--- SKIP: ", "--- BENCH: "];
 
 /// Reader for the writes of a Go test binary. Each call of [`Reader::read`] is one write of the program, or a part of
 /// one that was too long for the pipe.
@@ -25,16 +27,17 @@ pub struct GoWrites {
     in_report: bool,
     /// True if the next part continues the output of another process.
     in_copy: bool,
+    /// True if the line of a test in a report may fill a whole part.
+    has_long_names: bool,
 }
 
 /// Progress of a report that is being written.
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum Report {
     No,
-    /// More of the report follows. `line` is true if it continues at the beginning of a line.
-    GoesOn {
-        line: bool,
-    },
+    /// More follows, after this beginning of a subtest's line. It is held, because other writes may come first.
+    AtSubtest(Vec<u8>),
+    /// More follows, in the middle of another line.
+    InText,
 }
 
 impl GoWrites {
@@ -48,28 +51,51 @@ impl GoWrites {
             cut: Vec::new(),
             in_report: false,
             in_copy: false,
+            has_long_names: false,
         }
     }
 
-    fn report(&mut self, write: &[u8], mut at_line: bool, events: &mut Vec<Event>) {
+    /// Reads a report, or its next part.
+    fn report(&mut self, write: &[u8], events: &mut Vec<Event>) {
         let goes_on = write.len() == self.part_bytes;
-        at_line |= !self.cut.is_empty();
-        let text = [&std::mem::take(&mut self.cut), write].concat();
-        for line in text.split_inclusive(|byte| *byte == b'\n') {
-            // Only the next part shows whether this line is a report.
-            let is_unclear = !line.ends_with(b"\n") && b"---".starts_with(line.trim_ascii_start());
-            if goes_on && at_line && is_unclear && line.len() < self.part_bytes {
-                self.cut.extend_from_slice(line);
-                at_line = false;
-                break;
+        let (begun, mut at_line) = match std::mem::replace(&mut self.report, Report::No) {
+            Report::No => (Vec::new(), true),
+            Report::AtSubtest(begun) => (begun, true),
+            Report::InText => (Vec::new(), false),
+        };
+        for line in [&begun, write].concat().split_inclusive(|byte| *byte == b'\n') {
+            let is_report = at_line && may_begin_with(line, &REPORTS) && needs_marker(line);
+            at_line = line.ends_with(b"\n");
+            if goes_on && is_report && !at_line && line.len() < self.part_bytes {
+                self.report = Report::AtSubtest(line.to_vec());
+                return;
             }
-            if at_line && line.trim_ascii_start().starts_with(b"--- ") && needs_marker(line) {
+            if is_report && !line.trim_ascii().is_empty() {
                 self.marked.read(&[MARKER], events);
             }
             self.marked.read(line, events);
-            at_line = line.ends_with(b"\n");
         }
-        self.report = if goes_on { Report::GoesOn { line: at_line } } else { Report::No };
+        if goes_on {
+            self.report = if at_line { Report::AtSubtest(Vec::new()) } else { Report::InText };
+        }
+    }
+
+    /// Returns true if this write is the next part of a report.
+    fn continues_report(&self, write: &[u8]) -> bool {
+        let Report::AtSubtest(begun) = &self.report else { return matches!(self.report, Report::InText) };
+        let line = [begun, write.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default()].concat();
+        if !line.ends_with(b"\n") {
+            return self.has_long_names && write.len() == self.part_bytes;
+        }
+        line.starts_with(&[b' '; INDENT]) && line.ends_with(b"s)\n") && is_frame(&line)
+    }
+
+    /// Passes on what is held of an unfinished line.
+    fn release(&mut self, events: &mut Vec<Event>) {
+        self.marked.read(&std::mem::take(&mut self.cut), events);
+        if let Report::AtSubtest(begun) = std::mem::replace(&mut self.report, Report::No) {
+            self.marked.read(&begun, events);
+        }
     }
 
     /// Reads output that may contain several writes of Go.
@@ -99,19 +125,17 @@ impl GoWrites {
 
 impl Reader for GoWrites {
     fn read(&mut self, write: &[u8], events: &mut Vec<Event>) {
-        if let Report::GoesOn { line } = self.report
-            && (!line || write.starts_with(b"    "))
-        {
-            return self.report(write, line, events);
+        self.has_long_names |= write.starts_with(b"=== RUN ") && write.len() > self.part_bytes / 2;
+        if self.continues_report(write) {
+            return self.report(write, events);
         }
-        self.report = Report::No;
         if is_report(write, self.part_bytes) || is_update(write) {
             self.in_copy = false;
-            self.marked.read(&std::mem::take(&mut self.cut), events);
+            self.release(events);
         }
         if is_report(write, self.part_bytes) {
             self.in_report = false;
-            return self.report(write, true, events);
+            return self.report(write, events);
         }
         self.joined(write, events);
     }
@@ -121,7 +145,7 @@ impl Reader for GoWrites {
     }
 
     fn end(&mut self, events: &mut Vec<Event>) {
-        self.marked.read(&std::mem::take(&mut self.cut), events);
+        self.release(events);
         self.marked.end(events);
     }
 }
@@ -134,11 +158,7 @@ fn is_update(write: &[u8]) -> bool {
 
 /// Returns false for a line that only begins like one of Go, such as `--- Step 1 ---`. A marker would show in the output.
 fn needs_marker(line: &[u8]) -> bool {
-    if line.ends_with(b"\n") {
-        is_frame(line)
-    } else {
-        may_begin_with(line, &["--- PASS: ", "--- FAIL: ", "--- SKIP: ", "--- BENCH: "])
-    }
+    if line.ends_with(b"\n") { is_frame(line) } else { may_begin_with(line, &REPORTS) }
 }
 
 /// Returns true if a line of Go can begin with these bytes.
@@ -253,6 +273,37 @@ mod tests {
             let report = format!("--- PASS: TestA ({}.00s)\n{lines}", "0".repeat(shift));
             writes.extend([report.as_str(), "PASS\n"]);
             assert_eq!(ends(&writes).len(), 201, "{shift}");
+        }
+    }
+
+    #[test]
+    fn name_may_be_longer_than_a_part() {
+        for length in (3 * PART_BYTES - 70)..(3 * PART_BYTES) {
+            let name = format!("TestA/{}", "x".repeat(length));
+            let report =
+                format!("--- FAIL: TestA (0.00s)\n    --- PASS: {name} (0.00s)\n    --- FAIL: TestA/b (0.00s)\n");
+            let runs = ["=== RUN   TestA\n", &format!("=== RUN   {name}\n"), "=== RUN   TestA/b\n"];
+            let ends = ends(&[&runs[..], &["    a_test.go:3: the reason\n", &report, "FAIL\n"]].concat());
+            assert_eq!(ends[1..], ["TestA/b Failed the reason", "TestA Failed a subtest failed"], "{length}");
+        }
+    }
+
+    /// While a long report waits for room in the pipe, a logger can write to standard error.
+    #[test]
+    fn other_writes_come_between_the_parts_of_a_report() {
+        let runs: Vec<String> = (0..300).map(|number| format!("=== RUN   TestA/{number}\n")).collect();
+        let lines: String = (0..299).map(|number| format!("    --- PASS: TestA/{number} (0.00s)\n")).collect();
+        for shift in 1..40 {
+            let report =
+                format!("--- FAIL: TestA ({}.00s)\n{lines}    --- FAIL: TestA/299 (0.00s)\n", "0".repeat(shift));
+            for other in ["log\n", ".", "    at frame\n", &"x".repeat(PART_BYTES)] {
+                let mut writes = vec!["=== RUN   TestA\n"];
+                writes.extend(runs.iter().map(String::as_str).chain(["    a_test.go:3: the reason\n"]));
+                let parts = report.as_bytes().chunks(PART_BYTES).map(|part| str::from_utf8(part).expect("ASCII"));
+                writes.extend(parts.flat_map(|part| [part, other]).chain(["FAIL\n"]));
+                let ends = ends(&writes);
+                assert_eq!((ends.len(), ends[299].as_str()), (301, "TestA/299 Failed the reason"), "{shift} {other}");
+            }
         }
     }
 

@@ -478,6 +478,6 @@ fn top(id: &str) -> &str {
 fn is_frame(line: &[u8], id: &str) -> bool {
     let words: [&[u8]; 4] = [b"=== RUN   ", b"=== PAUSE ", b"=== CONT  ", b"=== NAME  "];
     let passed = |word: &str| line.starts_with(format!("--- {word}: {id} (").as_bytes());
-    let names_it = |word: &&[u8]| line.strip_prefix(*word).is_some_and(|name| name.trim_ascii() == id.as_bytes());
+    let names_it = |word: &&[u8]| line.strip_prefix(*word).is_some_and(|name| name.starts_with(top(id).as_bytes()));
     words.iter().any(names_it) || passed("PASS") || passed("SKIP")
 }
