@@ -64,3 +64,24 @@ fn teardown_between_parameters_still_fails() {
     suite.sandbox.write("conftest.py", conftest.replace("shop():", "shop(request):"));
     suite.muster(&["--slots", "2"]).exits(1).says("not have been called");
 }
+
+/// pytest takes any error in the teardown of an `xfail` test for the expected one.
+#[test]
+fn xfail_hides_only_what_it_hides_in_pytest() {
+    let waits = "    while not os.path.exists('late'): select.select([], [], [], 0.01)\n";
+    let early = format!("@pytest.mark.xfail\ndef test_early(shop):\n{waits}");
+    // The first teardown runs late: its slot has got the next test, and gives it back. In the second, that is known in time.
+    let after_waiting = format!("def test_waits():\n{waits}@pytest.mark.xfail\ndef test_early(shop): pass\n");
+    for (group, tests) in [("auto", early), ("file", after_waiting)] {
+        for (scope, mark, code) in [("session", "", 1), ("session", "@pytest.mark.xfail\n", 0), ("module", "", 0)] {
+            let Some(suite) = shop(scope, "raise OSError('no door')") else { return };
+            suite.sandbox.write("test_a.py", format!("import os, select, pytest\n{tests}"));
+            suite
+                .sandbox
+                .write("test_b.py", format!("import pytest\n{mark}def test_late(): open(b'late', 'w').close()\n"));
+            let done = suite.muster(&["--slots", "2", "--group-by", group]).exits(code);
+            assert_eq!(done.stdout.contains("no door"), code == 1, "{}", done.stdout);
+            assert!(!done.stdout.contains("muster_pytest"), "{}", done.stdout);
+        }
+    }
+}

@@ -404,8 +404,12 @@ class Plugin:
         if self.runner is not None:
             self.runner.note_report(report)
 
-    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> None:
-        if self.runner is not None and call.excinfo is not None and isinstance(call.excinfo.value, pytest.skip.Exception):
+    def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> None:
+        if self.runner is None or call.excinfo is None:
+            return
+        if call.when == "teardown":
+            self.runner.teardowns.reveal(item, call.excinfo.value)
+        if isinstance(call.excinfo.value, pytest.skip.Exception):
             # In a database, the check would also find what later tests have left.
             self.runner.checks.lacks_data = not self.runner.databases.has_lasting_data() and skips.lacks_data(call.excinfo.value)
 

@@ -6,7 +6,6 @@ import time
 from collections import deque
 
 import pytest
-from _pytest.runner import CallInfo
 
 from muster_pytest import capture, contacts, editable, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing
 from muster_pytest import usage, wire
@@ -385,7 +384,7 @@ class Runner:
         said = str(getattr(ending, "msg", None) or ending)
         self.drain()
         self.undecided = False
-        call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(None), "teardown")
+        call = self.teardowns.run(None)
         if call.excinfo is not None:
             self.note_report(pytest.TestReport.from_item_and_call(item, call))
         return f"{name}: {said}" if said else name
@@ -434,11 +433,9 @@ class Runner:
         """It is not run again: what comes next can be asked for, and what that does not need goes."""
         self.undecided = False
         self.ask()
-        following = Following(self, item)
-        call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(following), "teardown")
+        call = self.teardowns.run(Following(self, item))
         if call.excinfo is not None:
-            self.teardowns.note(item, call)
-            self.note_report(pytest.TestReport.from_item_and_call(item, call))
+            self.note_report(self.teardowns.late_report(item, call, call.excinfo.value))
 
     def tear_down_before(self, item):
         """After a test that did not know what comes next the stack may hold what `item` does not need."""
@@ -458,7 +455,7 @@ class Runner:
     def tear_down_leftovers(self, following: object) -> None:
         """What fails now can be no test's any more. A refused database is no failure: its runner cleans it."""
         refusals = self.databases.refusals
-        call = CallInfo.from_call(lambda: self.session._setupstate.teardown_exact(following), "teardown")
+        call = self.teardowns.run(following)
         if call.excinfo is not None and self.databases.refusals == refusals:
             self.teardowns.fail_without_test(call.excinfo)
 

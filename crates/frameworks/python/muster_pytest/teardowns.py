@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import sys
 from collections import defaultdict
+from functools import partial
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 import pytest
 from _pytest._code import filter_traceback
-from _pytest.fixtures import FixtureDef
+from _pytest.fixtures import FixtureDef, get_scope_package
+from _pytest.skipping import xfailed_key
 
 from muster_pytest import attempts, limits
 
@@ -53,6 +56,26 @@ def key_of(fixture: Any, item: pytest.Item) -> Key:
     return OTHER if node is None else (fixture.argname, node.nodeid)
 
 
+def node_of(fixture: Any, item: pytest.Item) -> object:
+    """The node at whose end the fixture is torn down."""
+    scope = "function" if fixture is None else fixture.scope
+    if scope == "package":
+        return get_scope_package(item, fixture)
+    kinds: dict[str, Any] = {"session": pytest.Session, "module": pytest.Module, "class": pytest.Class}
+    return item.getparent(kinds.get(scope, pytest.Item)) or item
+
+
+def last_in(node: object, tests: list[pytest.Item]) -> pytest.Item | None:
+    """The last of the tests at the start of the list that belong to the node."""
+    inside = [*takewhile(lambda test: node in test.listchain(), tests)]
+    return inside[-1] if inside else None
+
+
+def is_expected(error: BaseException, raises: Any) -> bool:
+    """`raises` is that of an `xfail` marker: nothing, types, or a matcher such as `RaisesGroup`."""
+    return raises is None or (isinstance(error, raises) if isinstance(raises, (type, tuple)) else raises.matches(error))
+
+
 class Teardowns:
     """One for each runner."""
 
@@ -69,6 +92,10 @@ class Teardowns:
         self.last: dict[Key, int] = defaultdict(int)
         self.has_failed_without_test = False
 
+    def run(self, following: object) -> pytest.CallInfo[None]:
+        """Tears down what `following` does not need. A lambda would show in the traceback."""
+        return pytest.CallInfo.from_call(partial(self.runner.session._setupstate.teardown_exact, following), "teardown")
+
     def note(self, item: pytest.Item, call: pytest.CallInfo[object]) -> None:
         """Call for each exception of a test. A fixture with parameters is also torn down in a setup."""
         if call.excinfo is not None:
@@ -76,6 +103,26 @@ class Teardowns:
             self.failed |= keys
             if call.when == "setup" and self.runner.item is None:
                 self.between |= keys - {OTHER}
+
+    def reveal(self, item: pytest.Item, error: BaseException) -> None:
+        """The `xfail` of a test hides errors of its teardown. It must not hide those that pytest would meet after another test."""
+        if self.runner.is_whole or not item.stash.get(xfailed_key, None):
+            return
+        tests = [test for test in self.runner.tests.values() if isinstance(test, pytest.Item)]
+        later = tests[tests.index(item) + 1 :] if item in tests else []
+        lasts = (last_in(node_of(fixture, item), later) for fixture in fixtures_in(error))
+        if any(last is not None and not last.get_closest_marker("xfail") for last in lasts):
+            item.stash[xfailed_key] = None
+
+    def late_report(self, item: pytest.Item, call: pytest.CallInfo[None], error: BaseException) -> pytest.TestReport:
+        """Of a teardown that ran after the test's own. Hooks are not called, because plugins such as Allure have closed the test."""
+        self.reveal(item, error)
+        report, xfailed = pytest.TestReport.from_item_and_call(item, call), item.stash.get(xfailed_key, None)
+        if xfailed and not item.config.option.runxfail and is_expected(error, xfailed.raises):
+            report.outcome, report.wasxfail = "skipped", xfailed.reason
+        else:
+            self.note(item, call)
+        return report
 
     def fail_without_test(self, error: pytest.ExceptionInfo[BaseException]) -> None:
         """Prints the error of a teardown that ran after its last test had a result."""
