@@ -10,6 +10,10 @@ const TESTS: &str = r#"package m
 import "testing"
 func TestPasses(t *testing.T) { t.Log("a \"line\"") }
 func TestSkips(t *testing.T) { t.Skip() }
+func TestLogsInTurn(t *testing.T) {
+    t.Run("a", func(t *testing.T) { t.Run("b", func(t *testing.T) { t.Log("of b") }); t.Log("of a") })
+    t.Log("of the parent")
+}
 func TestParts(t *testing.T) {
     t.Parallel()
     t.Run("good", func(t *testing.T) { t.Parallel(); t.Run("deep", (*testing.T).SkipNow) })

@@ -190,8 +190,13 @@ impl GoText {
                 events.extend(self.current.clone().map(|id| Event::Continued { id }));
                 self.output(line, events);
             }
-            // This line only names the test of the following output.
-            Frame::Name(id) => self.name(&id),
+            Frame::Name(id) => {
+                self.name(&id);
+                // test2json drops this line. Stored output needs it to tell the messages of subtests apart.
+                if self.sure && self.current.is_some() {
+                    self.output(line, events);
+                }
+            }
             Frame::Note(id) => {
                 self.name(&id);
                 self.output(line, events);
