@@ -18,6 +18,14 @@ def test_prints(record_property):
     print('to err', file=sys.stderr)
     logging.warning('logged')
 
+@pytest.mark.xfail(reason='bug 17')
+def test_is_known_to_fail(record_xml_attribute):
+    record_xml_attribute('assertions', 'REQ-1')
+    assert False
+
+def test_gives_up():
+    pytest.xfail('not yet')
+
 def test_fails_in_a_library():
     subprocess.run(['false'], check=True)
 ";
@@ -32,9 +40,12 @@ fn contents(text: &str) -> BTreeMap<String, String> {
         match node.tag_name().name() {
             "testsuite" => drop(found.insert("name".into(), node.attribute("name").unwrap_or_default().into())),
             "testcase" => {
-                for name in ["classname", "file", "line"] {
+                for name in ["classname", "file", "line", "assertions"] {
                     found.extend(node.attribute(name).map(|value| (format!("{of} {name}"), value.to_owned())));
                 }
+            }
+            "skipped" => {
+                drop(found.insert(format!("{of} reason"), node.attribute("message").unwrap_or_default().into()))
             }
             "property" => {
                 let [name, value] = ["name", "value"].map(|name| node.attribute(name).unwrap_or_default().to_owned());

@@ -108,7 +108,7 @@ def judge(item, reports, places, result):
         place, message = failure(failed, result, places)
         result["outcome"], result["message"] = "failed", message
     elif skipped is not None and hasattr(skipped, "wasxfail"):
-        result["expectation"] = "xfailed"
+        result.update(expectation="xfailed", message=first_line(str(skipped.wasxfail).removeprefix("reason: ")))
     elif skipped is not None:
         path, line, message = crash(skipped)
         place = (path, line) if path else None

@@ -60,7 +60,7 @@ impl Style {
     pub(super) fn has_attribute(&self, name: &str) -> bool {
         let is_name = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
             && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c));
-        is_xunit1(&self.options) && is_name && !matches!(name, "time" | "timestamp" | "assertions")
+        is_xunit1(&self.options) && is_name && name != "time"
     }
 
     /// Returns true if the file must include the output of passed tests.
