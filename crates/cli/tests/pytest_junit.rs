@@ -68,6 +68,7 @@ fn junit_settings_are_followed() {
     for (settings, options) in [
         ("junit_suite_name = shop\njunit_family = xunit1\njunit_logging = all", "--junit-prefix=linux"),
         ("junit_family = xunit2\njunit_logging = system-out\njunit_log_passing_tests = false", "--junit-prefix=a.b"),
+        ("junit_logging = all", "--show-capture=no"),
     ] {
         suite.sandbox.write("pytest.ini", format!("[pytest]\n{settings}\n"));
         assert_eq!(suite.pytest(&["--junitxml=theirs.xml", options]), Some(1));

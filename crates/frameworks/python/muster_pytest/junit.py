@@ -33,11 +33,17 @@ RECORDER, FORWARDER = "muster_junit", "muster_junit_forwarder"
 def choose_writer(config: pytest.Config, given: str | None) -> str:
     """Call before the first test. `given` is the path in pytest's options. Returns the path that muster is to write, if any."""
     writer = config.stash.get(xml_key, None)
-    if writer is not None and (config.option.xmlpath != given or writer.global_properties or is_used(config, writer.logfile)):
+    if writer is not None and (config.option.xmlpath != given or needs_pytest(config, writer)):
         config.pluginmanager.register(Forwarder(writer), FORWARDER)
         return ""
     replace_writer(config)
     return writer.logfile if writer is not None else ""
+
+
+def needs_pytest(config: pytest.Config, writer: LogXML) -> bool:
+    # muster stores only the output that --show-capture asks for.
+    wants_hidden_output = writer.logging != "no" and getattr(config.option, "showcapture", "all") != "all"
+    return wants_hidden_output or bool(writer.global_properties) or is_used(config, writer.logfile)
 
 
 def is_written_by_pytest(config: pytest.Config) -> bool:
