@@ -86,5 +86,9 @@ impl<'a> OutputFiles<'a> {
 
 /// Returns the start of a line that ends as the harness ends a test.
 fn before_verdict(line: &[u8]) -> Option<&[u8]> {
-    line.strip_suffix(b"ok\n").or_else(|| line.strip_suffix(b"FAILED\n"))
+    let line = line.strip_suffix(b"\n")?;
+    // `--report-time` adds ` <0.001s>`.
+    let time_at = line.ends_with(b"s>").then(|| line.windows(2).rposition(|pair| pair == b" <")).flatten();
+    let line = &line[..time_at.unwrap_or(line.len())];
+    line.strip_suffix(b"ok").or_else(|| line.strip_suffix(b"FAILED"))
 }

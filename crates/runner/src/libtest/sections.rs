@@ -238,7 +238,7 @@ test result: FAILED. 2 passed; 2 failed;
         assert_eq!(outputs(&printed, &["a", "b"]).1, [format!("{own}\n"), String::new()]);
         let dir = tempfile::tempdir().expect("a temporary directory");
         let (a, b) = (dir.path().join("a"), dir.path().join("b"));
-        let printed = format!("test a ... {own}ok\ntest b ... \nok\n\ntest result: ok.\n\n");
+        let printed = format!("test a ... {own}ok\ntest b ... \nok <0.001s>\n\ntest result: ok.\n\n");
         split_uncaptured(printed.as_bytes(), &[("a", &a), ("b", &b)]).expect("readable and writable");
         assert_eq!(
             [a, b].map(|path| std::fs::read_to_string(path).expect("written")),
