@@ -288,11 +288,16 @@ impl Arguments {
         }
     }
 
-    /// Returns the same kind of pattern for tests that are skipped with all their subtests.
-    pub(super) fn skipped(&self) -> Option<String> {
-        let whole = |one: &&str| split(one).1.is_none();
-        let skipped: Vec<&str> = alternatives(self.skip.as_deref()?).into_iter().filter(whole).collect();
-        (!skipped.is_empty()).then(|| any_of(&skipped))
+    /// Returns such patterns for `-skip`, and for each whether it skips whole tests. The first one that matches decides,
+    /// as in Go.
+    pub(super) fn skipped(&self) -> Vec<(String, bool)> {
+        let all = self.skip.as_deref().map(alternatives).unwrap_or_default();
+        let mut all: Vec<(&str, bool)> =
+            all.into_iter().map(split).map(|(first, subtests)| (first, subtests.is_none())).collect();
+        all.truncate(all.iter().rposition(|(_, is_whole)| *is_whole).map_or(0, |last| last + 1));
+        let joined =
+            |alike: &[(&str, bool)]| (any_of(&Vec::from_iter(alike.iter().map(|(first, _)| *first))), alike[0].1);
+        all.chunk_by(|one, next| one.1 == next.1).map(joined).collect()
     }
 
     /// Returns the selection that Go has given to a program. It includes flags from `GOFLAGS`.
@@ -329,7 +334,7 @@ mod tests {
         assert_eq!(read.packages, ["./a/...", "./b"]);
         assert_eq!(read.flags, ["-race", "-tags", "x,y", "--short", "-run=A/b", "-skip", "C"]);
         assert_eq!(read.own, ["-args", "-v", "x"], "those are the program's");
-        assert_eq!((read.listed(), read.skipped()), ("A".into(), Some("C".into())));
+        assert_eq!((read.listed(), read.skipped()), ("A".into(), vec![("C".into(), true)]));
     }
 
     #[test]
@@ -375,7 +380,7 @@ mod tests {
     fn listing_patterns_omit_subtests() {
         assert_eq!(read("-run A|B").expect("fine").listed(), "(?:A)|(?:B)");
         assert_eq!(read("").expect("fine").listed(), ".");
-        assert_eq!(read("-skip A/x|B").expect("fine").skipped().as_deref(), Some("B"));
-        assert_eq!(read("-skip A/x").expect("fine").skipped(), None);
+        assert_eq!(read("-skip A/x|B").expect("fine").skipped(), [("A".into(), false), ("B".into(), true)]);
+        assert_eq!(read("-skip A/x").expect("fine").skipped(), []);
     }
 }

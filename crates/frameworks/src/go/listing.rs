@@ -16,7 +16,7 @@ use crate::process;
 /// Returns the selected tests, in Go's order.
 pub(super) fn list(start: &Start, arguments: &Arguments) -> Result<Vec<String>, String> {
     let (meant, skipped, wrapper) = (arguments.listed(), arguments.skipped(), &arguments.wrapper);
-    match named(start, &meant, skipped.as_deref()) {
+    match named(start, &meant, &skipped) {
         // Go starts such a program, too, and its `init` may fail. With coverage, the caller starts it.
         Some(tests) if tests.is_empty() && !has_main(start) && !arguments.covers => {
             return ask(start, wrapper, "^$").map(|_| tests);
@@ -25,10 +25,9 @@ pub(super) fn list(start: &Start, arguments: &Arguments) -> Result<Vec<String>, 
         None => {}
     }
     let mut tests = ask(start, wrapper, &meant)?;
-    if let Some(skipped) = skipped {
-        let skipped = ask(start, wrapper, &skipped)?;
-        tests.retain(|test| !skipped.contains(test));
-    }
+    let asked = |(pattern, is_whole): &(String, bool)| Ok((ask(start, wrapper, pattern)?, *is_whole));
+    let skipped = skipped.iter().map(asked).collect::<Result<Vec<_>, String>>()?;
+    tests.retain(|test| !skipped.iter().find(|(names, _)| names.contains(test)).is_some_and(|(_, is_whole)| *is_whole));
     Ok(tests)
 }
 
@@ -47,10 +46,13 @@ fn source_of(start: &Start) -> Option<String> {
 }
 
 /// Returns the selected tests that `main` names. Returns `None` if `main` or a pattern is not understood.
-fn named(start: &Start, meant: &str, skipped: Option<&str>) -> Option<Vec<String>> {
+fn named(start: &Start, meant: &str, skipped: &[(String, bool)]) -> Option<Vec<String>> {
     let main = source_of(start)?;
-    let (meant, skipped) = (Regex::new(meant).ok()?, skipped.map(Regex::new).transpose().ok()?);
-    let is_meant = |name: &String| meant.is_match(name) && !skipped.as_ref().is_some_and(|skip| skip.is_match(name));
+    let compiled = |(pattern, is_whole): &(String, bool)| Some((Regex::new(pattern).ok()?, *is_whole));
+    let (meant, skipped) = (Regex::new(meant).ok()?, skipped.iter().map(compiled).collect::<Option<Vec<_>>>()?);
+    let is_skipped =
+        |name: &str| skipped.iter().find(|(skip, _)| skip.is_match(name)).is_some_and(|(_, is_whole)| *is_whole);
+    let is_meant = |name: &String| meant.is_match(name) && !is_skipped(name);
     Some(tests_of_main(&main)?.into_iter().filter(is_meant).collect())
 }
 
@@ -131,6 +133,8 @@ mod tests {
         };
         assert_eq!(list(None, None).expect("named"), ["TestA", "TestB", "ExampleA"]);
         assert_eq!(list(Some("A$/x"), Some("^Ex")).expect("named"), ["TestA"]);
+        assert_eq!(list(None, Some("TestA/x|Test")).expect("named"), ["TestA", "ExampleA"]);
+        assert_eq!(list(None, Some("Test|TestA/x")).expect("named"), ["ExampleA"]);
         list(Some("(?<"), None).expect_err("then the program is asked, which is not there");
     }
 
