@@ -99,7 +99,9 @@ fn around_report(line: &[u8]) -> Option<(&[u8], &[u8])> {
 /// Returns `text` without the `test NAME` at its end.
 fn ahead_of_name(text: &[u8]) -> Option<&[u8]> {
     let text = text.strip_suffix(b" - should panic").unwrap_or(text);
-    text[..rfind(text, b" ")?].strip_suffix(b"test")
+    let (ahead, name) = text.split_at(rfind(text, b" ")?);
+    // trybuild reports files in the same words.
+    ahead.strip_suffix(b"test").filter(|_| !name.contains(&b'/'))
 }
 
 /// Returns `text` without the verdict at its start, and without the time of `--report-time`.

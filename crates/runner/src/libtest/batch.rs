@@ -37,6 +37,8 @@ pub(super) struct BatchProcess<'a> {
     begun: &'a mut BTreeSet<u64>,
     /// Their names.
     pending: BTreeSet<String>,
+    /// Names of all its tests.
+    names: BTreeSet<String>,
     flight: Flight,
     /// Tests that have ended but whose output is not known yet, in the order in which they ended.
     ended: Vec<Ended>,
@@ -67,9 +69,9 @@ impl<'a> BatchProcess<'a> {
         printed_bytes: u64,
     ) -> Self {
         let flight = Flight::new(waiting.keys().cloned(), call.threads, Since { at: Instant::now(), printed_bytes });
-        let (alone, pending) = (scope == Scope::Alone, waiting.keys().cloned().collect());
-        let (ended, last) = (Vec::new(), None);
-        Self { call, alone, again_max, waiting, begun, pending, flight, ended, last, printed_bytes, heard: false }
+        let names: BTreeSet<String> = waiting.keys().cloned().collect();
+        let (alone, pending, ended, last, heard) = (scope == Scope::Alone, names.clone(), Vec::new(), None, false);
+        Self { call, alone, again_max, waiting, begun, pending, names, flight, ended, last, printed_bytes, heard }
     }
 
     /// Runs the process until it exits. Tests that are still in `waiting` afterwards have not begun.
@@ -331,11 +333,18 @@ impl<'a> BatchProcess<'a> {
             return Ok(0);
         }
         if self.call.uncaptured {
-            let all = [&failed[..], &passed].concat();
-            return sections::split_uncaptured(runner.printed.part(from, until)?, &all).map(|()| failed.len());
+            let both = [&failed[..], &passed].concat();
+            return sections::split_uncaptured(runner.printed.part(from, until)?, &self.names, &both)
+                .map(|()| failed.len());
         }
         let silent = sections::silent(runner.printed.part(from, until)?, &failed)?;
-        let wanted = Wanted { failed: &failed, silent: &silent, passed: &passed, in_turn: !self.flight.is_parallel() };
+        let wanted = Wanted {
+            all: &self.names,
+            failed: &failed,
+            silent: &silent,
+            passed: &passed,
+            in_turn: !self.flight.is_parallel(),
+        };
         let found = sections::split(runner.printed.part(from, until)?, wanted)?;
         if let Some(last) = ended.iter().rfind(|ended| !ended.failed).filter(|_| !wanted.in_turn) {
             add_all_past_capture(&last.item, runner.printed.part(from, until)?)?;

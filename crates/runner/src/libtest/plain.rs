@@ -84,7 +84,7 @@ pub(super) fn execute(
     let failed: Vec<(&str, &Path)> = summary.failed.iter().filter_map(output_of).collect();
     let is_spoilt = failed.is_empty() && end.code != Some(0);
     let silent = sections::silent(runner.printed.part(from, until)?, &failed)?;
-    let wanted = Wanted { failed: &failed, silent: &silent, passed: &[], in_turn: false };
+    let wanted = Wanted { all: &BTreeSet::new(), failed: &failed, silent: &silent, passed: &[], in_turn: false };
     sections::split(runner.printed.part(from, until)?, wanted)?;
     let failed: BTreeSet<String> = summary.failed.into_iter().collect();
     while let Some((name, item)) = waiting.pop_first() {

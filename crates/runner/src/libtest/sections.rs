@@ -28,6 +28,8 @@ enum Part<'a> {
 /// Tests whose output is wanted, and the files for this output.
 #[derive(Clone, Copy)]
 pub(super) struct Wanted<'a> {
+    /// Names of all tests of the process.
+    pub(super) all: &'a BTreeSet<String>,
     /// Failed tests, in the order in which they failed.
     pub(super) failed: &'a [(&'a str, &'a Path)],
     /// Those of them that have no section; see [`silent`].
@@ -59,7 +61,7 @@ pub(super) fn silent<'a>(from: impl Read, failed: &[(&'a str, &Path)]) -> io::Re
 /// Copies the output of each wanted test to its file. `from` is everything that the process printed. Returns the number
 /// of failed tests, from the first one on, whose output is complete. If the process died early, sections are missing.
 pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
-    let Wanted { failed, silent, passed, in_turn } = wanted;
+    let Wanted { all, failed, silent, passed, in_turn } = wanted;
     let (mut lines, mut files) = (Lines::new(from)?, OutputFiles::new(failed.iter().chain(passed).copied()));
     let passed: BTreeSet<&str> = passed.iter().map(|(name, _)| *name).collect();
     let (mut part, mut found, mut has_failures, mut has_successes) = (Part::Nobody, 0, false, false);
@@ -83,7 +85,7 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
         match part {
             Part::Raw(_) if line.follows_tests() && files.may_be_over() => part = Part::Nobody,
             Part::Nobody | Part::Raw(_) => {
-                if let Some((name, behind)) = in_turn.then(|| begun(line.bytes, &files)).flatten() {
+                if let Some((name, behind)) = in_turn.then(|| begun(line.bytes, all, &files)).flatten() {
                     (part, rest) = (name.map_or(Part::Nobody, Part::Raw), behind);
                 }
             }
@@ -100,12 +102,16 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
 }
 
 /// Does the same as [`split`] for tests that ran one after another without capture. The harness prints no sections then.
-pub(super) fn split_uncaptured<'a>(from: impl Read, tests: &[(&'a str, &'a Path)]) -> io::Result<()> {
+pub(super) fn split_uncaptured<'a>(
+    from: impl Read,
+    all: &BTreeSet<String>,
+    tests: &[(&'a str, &'a Path)],
+) -> io::Result<()> {
     let (mut lines, mut files) = (Lines::new(from)?, OutputFiles::new(tests.iter().copied()));
     let mut running = None;
     while let Some(line) = lines.next()? {
         let mut rest = line.bytes;
-        if let Some(begins) = begun(line.bytes, &files) {
+        if let Some(begins) = begun(line.bytes, all, &files) {
             (running, rest) = begins;
         } else if line.follows_tests() && files.may_be_over() {
             running = None;
@@ -115,13 +121,18 @@ pub(super) fn split_uncaptured<'a>(from: impl Read, tests: &[(&'a str, &'a Path)
     files.close()
 }
 
-/// Parses `test NAME ... `. Returns the name if it is one of these tests, and the text after it.
-fn begun<'a, 'b>(line: &'b [u8], files: &OutputFiles<'a>) -> Option<(Option<&'a str>, &'b [u8])> {
+/// Parses `test NAME ... ` for one of `all` tests. Returns the name if the test has a file, and the text after it. Other
+/// names come from a test, such as one with trybuild.
+fn begun<'a, 'b>(
+    line: &'b [u8],
+    all: &BTreeSet<String>,
+    files: &OutputFiles<'a>,
+) -> Option<(Option<&'a str>, &'b [u8])> {
     let line = line.strip_prefix(b"test ")?;
     let at = line.windows(5).position(|window| window == b" ... ")?;
     let said = line[..at].strip_suffix(b" - should panic").unwrap_or(&line[..at]);
-    let name = str::from_utf8(said).ok().and_then(|said| files.name(said));
-    Some((name, &line[at + 5..]))
+    let name = all.get(str::from_utf8(said).ok()?)?;
+    Some((files.name(name), &line[at + 5..]))
 }
 
 /// Reads lines, and looks one ahead. A line above the size limit comes in parts.
@@ -180,8 +191,11 @@ fn listed(line: &[u8]) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use super::*;
 
+    static ALL: LazyLock<BTreeSet<String>> = LazyLock::new(|| ["a", "b", "c", "d", "e"].map(str::to_owned).into());
     const PRINTED: &str = "
 running 3 tests
 test a ... ok
@@ -213,7 +227,7 @@ test result: FAILED. 2 passed; 2 failed;
         let paths: Vec<_> = names.iter().map(|name| (*name, dir.path().join(name))).collect();
         let failed: Vec<_> = paths.iter().map(|(name, path)| (*name, path.as_path())).collect();
         let silent = silent(printed.as_bytes(), &failed).expect("readable");
-        let wanted = Wanted { failed: &failed, silent: &silent, passed: &[], in_turn: true };
+        let wanted = Wanted { all: &ALL, failed: &failed, silent: &silent, passed: &[], in_turn: true };
         let found = split(printed.as_bytes(), wanted).expect("readable and writable");
         (found, paths.iter().map(|(_, path)| std::fs::read_to_string(path).unwrap_or_default()).collect())
     }
@@ -239,7 +253,7 @@ test result: FAILED. 2 passed; 2 failed;
         let dir = tempfile::tempdir().expect("a temporary directory");
         let (a, b) = (dir.path().join("a"), dir.path().join("b"));
         let printed = format!("test a ... {own}ok\ntest b ... \nok <0.001s>\n\ntest result: ok.\n\n");
-        split_uncaptured(printed.as_bytes(), &[("a", &a), ("b", &b)]).expect("readable and writable");
+        split_uncaptured(printed.as_bytes(), &ALL, &[("a", &a), ("b", &b)]).expect("readable and writable");
         assert_eq!(
             [a, b].map(|path| std::fs::read_to_string(path).expect("written")),
             [format!("{own}\n"), "\n".into()]
@@ -256,9 +270,10 @@ test result: FAILED. 2 passed; 2 failed;
         let printed = format!("test a ... {own}ok\ntest b ... {own}FAILED\n{lists}");
         let dir = tempfile::tempdir().expect("a temporary directory");
         let [a, b, c, d] = ["a", "b", "c", "d"].map(|name| dir.path().join(name));
-        let wanted = Wanted { failed: &[("b", &b)], silent: &BTreeSet::new(), passed: &[("a", &a)], in_turn: true };
+        let wanted =
+            Wanted { all: &ALL, failed: &[("b", &b)], silent: &BTreeSet::new(), passed: &[("a", &a)], in_turn: true };
         assert_eq!(split(printed.as_bytes(), wanted).expect("readable and writable"), 1);
-        split_uncaptured(printed.as_bytes(), &[("a", &c), ("b", &d)]).expect("readable and writable");
+        split_uncaptured(printed.as_bytes(), &ALL, &[("a", &c), ("b", &d)]).expect("readable and writable");
         let both = format!("{own}{own}\n");
         let written = [a, b, c, d].map(|path| std::fs::read_to_string(path).expect("written"));
         assert_eq!(written, [&both, &both, own, own]);
@@ -295,7 +310,7 @@ test result: FAILED. 2 passed; 2 failed;
         let path = |name: &str| dir.path().join(name);
         let (a, b, c) = (path("a"), path("b"), path("c"));
         let (failed, passed) = ([("b", b.as_path()), ("c", c.as_path())], [("a", a.as_path())]);
-        let wanted = Wanted { failed: &failed, silent: &BTreeSet::new(), passed: &passed, in_turn: false };
+        let wanted = Wanted { all: &ALL, failed: &failed, silent: &BTreeSet::new(), passed: &passed, in_turn: false };
         assert_eq!(split(printed.as_bytes(), wanted).expect("readable"), 2);
         assert_eq!(std::fs::read_to_string(a).expect("shown").trim_end(), "hello\nfailures:");
         let failure = std::fs::read_to_string(b).expect("it failed");
