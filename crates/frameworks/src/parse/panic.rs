@@ -86,8 +86,9 @@ fn on_own_lines<'a>(said: &[u8], following: impl Iterator<Item = &'a [u8]>) -> O
     let lines: Vec<&[u8]> = following.take(CASE_MESSAGE_LINES_MAX).collect();
     let after = |line: &&[u8]| AFTER.iter().any(|text| line.starts_with(text)) || header(line).is_some();
     // Only the first panic of a process has a fixed text after its message. Without it, other output can follow, so the
-    // message ends at a blank line.
-    let end = lines.iter().position(after).or_else(|| lines.iter().position(|line| line.is_empty()));
+    // message ends at a blank line that follows its text.
+    let blank = || Some(lines.windows(2).position(|pair| !pair[0].is_empty() && pair[1].is_empty())? + 1);
+    let end = lines.iter().position(after).or_else(blank);
     let message = joined(lines[..end.unwrap_or(lines.len())].iter().copied());
     Some(Panic { message, file, line })
 }
@@ -189,6 +190,7 @@ mod tests {
     fn open_message_ends_at_blank_line() {
         let output = b"thread '<unnamed>' panicked at /x/y.rs:1:2:\nno\n\nprinted later\n";
         assert_eq!(fatal_panic(output), panic("no", "/x/y.rs", 1));
+        assert_eq!(fatal_panic(b"thread 't' panicked at a.rs:1:2:\n\n-a\n+b\n\nlater\n"), panic("-a; +b", "a.rs", 1));
         assert_eq!(fatal_panic(b"thread 't' (1) panicked at a.rs:10:28:\n\nstack backtrace:\n"), panic("", "a.rs", 10));
         assert_eq!(fatal_panic(b"thread 't' panicked at a.rs:10:28:"), panic("", "a.rs", 10));
     }
