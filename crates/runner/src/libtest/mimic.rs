@@ -26,6 +26,7 @@ struct BatchProcess<'a> {
     waiting: BTreeMap<String, Item>,
     begun: &'a mut BTreeSet<u64>,
     flight: Flight,
+    /// Number of bytes that had been printed before the log was last read. Tests that begin now have printed none of them.
     printed_bytes: u64,
     /// Failed tests, by their names without kinds. They are held until the process ends, because reasons come last.
     failed: Vec<(String, Item, TestResult)>,
@@ -80,6 +81,7 @@ pub(super) fn execute(
     loop {
         runner.flush()?;
         let ended = wait(runner, &process, log)?;
+        let printed_bytes = runner.printed.bytes()?;
         log.receive()?;
         while let Some(line) = log.line() {
             reader
@@ -90,6 +92,7 @@ pub(super) fn execute(
         if ended {
             break;
         }
+        course.printed_bytes = printed_bytes;
     }
     reader.end().map_or(Ok(()), |event| course.event(runner, event))?;
     let end = process.wait()?;
@@ -121,7 +124,7 @@ impl BatchProcess<'_> {
     }
 
     fn begin_more(&mut self, runner: &mut Runner) -> io::Result<()> {
-        let now = Since { at: Instant::now(), printed_bytes: runner.printed.bytes()? };
+        let now = Since { at: Instant::now(), printed_bytes: self.printed_bytes };
         while let Some(name) = self.flight.begin(now) {
             if let Some(token) = self.waiting.get(&name).map(|item| item.token) {
                 self.begin(runner, token)?;
@@ -251,6 +254,17 @@ mod tests {
         assert_eq!(results(&format!("{FAILS}{PASSES}exit 101"), &["a1", "b"]), ["1 failed no", "2 passed"]);
         assert_eq!(results(&format!("{FAILS}exit 101"), &["a1", "b"]), ["1 failed no", "2 passed"], "b runs alone");
         assert_eq!(results(&format!("{PASSES}exit 101"), &["b", "c"]), ["1 passed", "2 crashed"]);
+    }
+
+    /// A quick test has printed everything before its start is read from the log.
+    #[test]
+    fn quick_failure_keeps_its_output() {
+        let script = format!("echo 'said by it'; exec >\"${{1#*=}}\"\n{FAILS}exit 101");
+        let told = run_script(&script, &["a1"], |runner, program, items| {
+            let program = Program { together: true, tests: 1, ..program.clone() };
+            Libtest::default().execute_by_exit_code(runner, &program, false, items)
+        });
+        assert_eq!(told.outputs, ["said by it\nno\n"]);
     }
 
     #[test]
