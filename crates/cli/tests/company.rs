@@ -368,9 +368,11 @@ fn check_goes_on_without_a_test_that_hangs_in_it() {
 }
 
 /// The server notes its process id, and the next start fails while that process exists. The second one ignores SIGTERM.
+/// The third one is often in an exec, where it shows no environment.
 #[test]
 fn server_of_a_dead_package_is_stopped() {
-    for server in ["sleep 600", "setsid env --ignore-signal=TERM sleep 600"] {
+    let starting = format!("setsid {}sleep 600", "env ".repeat(300));
+    for server in ["sleep 600", "setsid env --ignore-signal=TERM sleep 600", &starting] {
         let tests = format!(
             "func TestMain(m *testing.M) {{ if len(os.Args) > 2 {{\n\
              script := \"! kill -0 $(cat $NOTED) && {{ {server} & echo $! >$NOTED; }}\"\n\

@@ -37,6 +37,8 @@ pub(crate) struct Orphans {
     /// True if some orphans are exiting and no longer show a mark. Their attempt is unknown, but they will soon be
     /// gone.
     settling: bool,
+    /// True if an orphan without a mark was busy. It may have been in an exec, which hides the mark for a moment.
+    starting: bool,
     cookie: u64,
     session: u64,
 }
@@ -53,7 +55,8 @@ impl Orphans {
                 "muster needs the kernel's list of child processes (CONFIG_PROC_CHILDREN) to leave no process behind";
             io::Error::new(error.kind(), format!("{}: {error}; {advice}", path.display()))
         })?;
-        Ok(Self { children, buffer: vec![0; LIST_BYTES], owners: BTreeMap::new(), settling: false, cookie, session })
+        let (buffer, owners) = (vec![0; LIST_BYTES], BTreeMap::new());
+        Ok(Self { children, buffer, owners, settling: false, starting: false, cookie, session })
     }
 
     fn list(&mut self) -> io::Result<Vec<i32>> {
@@ -74,7 +77,7 @@ impl Orphans {
 
     /// Reads the list of children again. `attempts` are those that are not over.
     pub(crate) fn refresh<'a>(&mut self, attempts: impl Iterator<Item = &'a Attempt> + Clone) -> io::Result<()> {
-        self.settling = false;
+        (self.settling, self.starting) = (false, false);
         let list = self.list()?;
         let is_root = |pid: i32| attempts.clone().any(|attempt| attempt.pid == pid && attempt.root_is_alive());
         let strangers: Vec<i32> = list.into_iter().filter(|pid| !is_root(*pid)).collect();
@@ -103,19 +106,20 @@ impl Orphans {
     }
 
     fn owner<'a>(
-        &self,
+        &mut self,
         pid: i32,
         attempts: impl Iterator<Item = &'a Attempt> + Clone,
         earlier: Option<Owner>,
     ) -> Owner {
-        let group = procfs::stat(pid).ok().flatten().map(|stat| stat.group);
-        if let Some(attempt) = attempts.clone().find(|attempt| Some(attempt.pid) == group) {
+        let stat = procfs::stat(pid).ok().flatten();
+        if let Some(attempt) = attempts.clone().find(|attempt| stat.is_some_and(|stat| stat.group == attempt.pid)) {
             return Owner::Attempt(attempt.token);
         }
         let cookie = procfs::environ_value(pid, COOKIE_KEY);
         if let Some(token) = cookie.and_then(|value| cookie_token(&value, self.cookie, self.session)) {
             return Owner::Attempt(token);
         }
+        self.starting |= stat.is_some_and(|stat| matches!(stat.state, b'R' | b'D'));
         earlier.unwrap_or_else(|| {
             let latest = attempts.map(|attempt| attempt.order).max();
             latest.map_or(Owner::Ended, |latest| Owner::Unknown { latest })
@@ -131,6 +135,11 @@ impl Orphans {
     /// Returns true if certainly no orphan of the attempt is left.
     pub(crate) fn none_of(&self, attempt: &Attempt) -> bool {
         !self.settling && self.of(attempt.token).next().is_none()
+    }
+
+    /// Returns true if the next refresh may find the attempt of another orphan.
+    pub(crate) fn any_starting(&self) -> bool {
+        self.starting
     }
 
     /// Returns the orphans of attempts that are over.

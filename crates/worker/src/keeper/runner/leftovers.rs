@@ -28,7 +28,8 @@ impl Keeper {
         let Some(waited_ms) = runner.program_died_ms.map(|at_ms| now.monotonic_ms.saturating_sub(at_ms)) else {
             return;
         };
-        if self.orphans.none_of(process) || waited_ms >= LEFTOVERS_WAIT_MS_MAX {
+        let are_gone = self.orphans.none_of(process) && !self.orphans.any_starting();
+        if are_gone || waited_ms >= LEFTOVERS_WAIT_MS_MAX {
             runner.program_died_ms = None;
             let id = runner.id;
             if !self.runners.hub.as_mut().is_some_and(|hub| hub.tell(id, &KeeperMessage::Noted {})) {
