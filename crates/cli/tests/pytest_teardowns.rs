@@ -73,7 +73,13 @@ fn xfail_hides_only_what_it_hides_in_pytest() {
     // The first teardown runs late: its slot has got the next test, and gives it back. In the second, that is known in time.
     let after_waiting = format!("def test_waits():\n{waits}@pytest.mark.xfail\ndef test_early(shop): pass\n");
     for (group, tests) in [("auto", early), ("file", after_waiting)] {
-        for (scope, mark, code) in [("session", "", 1), ("session", "@pytest.mark.xfail\n", 0), ("module", "", 0)] {
+        for (scope, mark, code) in [
+            ("session", "", 1),
+            ("session", "@pytest.mark.xfail\n", 0),
+            ("session", "@pytest.mark.xfail(False, reason='elsewhere')\n", 1),
+            ("session", "@pytest.mark.xfail(raises=KeyError)\n", 1),
+            ("module", "", 0),
+        ] {
             let Some(suite) = shop(scope, "raise OSError('no door')") else { return };
             suite.sandbox.write("test_a.py", format!("import os, select, pytest\n{tests}"));
             suite

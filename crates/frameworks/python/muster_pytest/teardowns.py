@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from _pytest._code import filter_traceback
 from _pytest.fixtures import FixtureDef, get_scope_package
-from _pytest.skipping import xfailed_key
+from _pytest.skipping import evaluate_skip_marks, evaluate_xfail_marks, xfailed_key
 
 from muster_pytest import attempts, limits
 
@@ -76,6 +76,16 @@ def is_expected(error: BaseException, raises: Any) -> bool:
     return raises is None or (isinstance(error, raises) if isinstance(raises, (type, tuple)) else raises.matches(error))
 
 
+def hides(test: pytest.Item, error: BaseException) -> bool:
+    """Whether pytest would take this error in the test's teardown for its expected failure."""
+    try:
+        xfailed = None if evaluate_skip_marks(test) else evaluate_xfail_marks(test)
+    except (pytest.fail.Exception, TypeError):
+        # The test reports its invalid marker itself.
+        return False
+    return xfailed is not None and is_expected(error, xfailed.raises)
+
+
 class Teardowns:
     """One for each runner."""
 
@@ -108,11 +118,11 @@ class Teardowns:
         """The `xfail` of a test hides errors of its teardown. It must not hide those that pytest would meet after another test."""
         if self.runner.is_whole or not item.stash.get(xfailed_key, None):
             return
-        tests = [test for test in self.runner.tests.values() if isinstance(test, pytest.Item)]
-        later = tests[tests.index(item) + 1 :] if item in tests else []
-        lasts = (last_in(node_of(fixture, item), later) for fixture in fixtures_in(error))
-        if any(last is not None and not last.get_closest_marker("xfail") for last in lasts):
-            item.stash[xfailed_key] = None
+        for node in {node_of(fixture, item) for fixture in fixtures_in(error)} - {item}:
+            tests = [test for test in self.runner.tests.values() if isinstance(test, pytest.Item)]
+            last = last_in(node, tests[tests.index(item) + 1 :]) if item in tests else None
+            if last is not None and not hides(last, error):
+                item.stash[xfailed_key] = None
 
     def late_report(self, item: pytest.Item, call: pytest.CallInfo[None], error: BaseException) -> pytest.TestReport:
         """Of a teardown that ran after the test's own. Hooks are not called, because plugins such as Allure have closed the test."""
