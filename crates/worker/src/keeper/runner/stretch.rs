@@ -83,8 +83,13 @@ fn taking_over(end: u64, waiting: &Waiting, own: Stand, others: &[Stand], pace: 
     }
     let all_us: u64 = gaps.iter().map(|gap| gap.us).chain(others.iter().map(|other| other.busy_us)).sum();
     let share_us = all_us / (others.len() as u64 + 1);
-    let late = gaps.iter().flat_map(|gap| gap.late_blocks(share_us, from));
-    Some(late.max_by_key(|(us, from)| (*us, u64::MAX - from)).map_or(from, |(_, from)| from))
+    let longest_late = |taken: u64| {
+        let late = gaps.iter().flat_map(|gap| gap.late_blocks(share_us, taken));
+        late.max_by_key(|(us, from)| (*us, u64::MAX - from))
+    };
+    // A cut at that block must not make a longer one late.
+    let late = longest_late(from).filter(|(us, cut)| longest_late(*cut).is_none_or(|(other_us, _)| other_us <= *us));
+    Some(late.map_or(from, |(_, cut)| cut))
 }
 
 /// Returns the tests from that position on that are handed over at once. They are few, so that the rest can still be
@@ -161,6 +166,13 @@ mod tests {
         assert_eq!(first(&with_long(40..50, 150_000, WHOLE_GROUP_MIN), new, &begun), Some(40));
         let coming = [at(0, 20_000), new, new, new];
         assert_eq!(first(&with_long(90..91, 600_000, 0), new, &coming), Some(90));
+    }
+
+    #[test]
+    fn late_test_does_not_displace_a_longer_one() {
+        let waiting = suite(&[(1, 2_000_000, 0), (2, 3_000_000, 0), (4, 4_000_000, 0)]);
+        let others = [at(0, 1_000_000), at(3, 4_000_000), at(5, 4_000_000)];
+        assert_eq!(first(&waiting, Stand::default(), &others), Some(4));
     }
 
     #[test]
