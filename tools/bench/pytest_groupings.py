@@ -84,6 +84,13 @@ def sleeping(before: int, after: int) -> Files:
     return spread(1, f"import time\n\n\n{test}")
 
 
+def slow_first() -> Files:
+    """The first test of a module with a quick fixture takes as long as all others."""
+    seconds = f"[{SLEEP_S / 2}] + [{SLEEP_S / 16}] * 8"
+    test = f"@pytest.mark.parametrize('step', list(enumerate({seconds})))\ndef test_step(shared, step):\n    time.sleep(step[1])\n"
+    return spread(1, f"import time\n\n\n{fixture('module')}{test}")
+
+
 def with_amounts() -> Files:
     """Two modules with fixtures, whose tests each hold half of the processors. So no test can be leased ahead."""
     test = f"@pytest.mark.parametrize('step', range(5))\ndef test_step(shared, step):\n    time.sleep({SLEEP_S / 10})\n"
@@ -113,6 +120,7 @@ SUITES: dict[str, Callable[[int], Files]] = {
     "mixed": mixed,
     "slow-alone": lambda _: sleeping(0, 0),
     "slow-between": lambda tests: sleeping(tests // 3, tests // 3),
+    "slow-first": lambda _: slow_first(),
     "slow-amounts": lambda _: with_amounts(),
     "slow-import": lambda _: with_first_use("import late"),
     "slow-cache": lambda _: with_first_use("model.load()"),

@@ -132,3 +132,27 @@ def test_quick():
     let done = suite.muster(&["--slots=2", "--independent"]).exits(0).says("2 passed");
     done.says("but passed alone: test_b.py::test_quick").does_not_say("another order");
 }
+
+/// The first test is slow in the first run. In the second one, it ends once the last test has run.
+#[test]
+fn slow_first_test_is_no_slow_setup() {
+    let tests = "\
+import os, time, pytest
+@pytest.fixture(scope='module', autouse=True)
+def shared(): yield
+def test_first():
+    if not os.path.exists(b'again'): return time.sleep(3)
+    deadline = time.monotonic() + 6
+    while not os.path.exists(b'again/last'):
+        if time.monotonic() > deadline: return os.mkdir(b'again/idle')
+        time.sleep(0.01)
+@pytest.mark.parametrize('n', range(4))
+def test_next(n):
+    if n == 3 and os.path.exists(b'again'): os.mkdir(b'again/last')
+";
+    let Some(suite) = Suite::new(&[("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots=3"]).exits(0);
+    suite.sandbox.write("again/run", "");
+    suite.muster(&["--slots=3"]).exits(0).says("5 selected = 5 passed");
+    assert!(!suite.sandbox.path("again/idle").exists());
+}

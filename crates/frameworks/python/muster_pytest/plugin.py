@@ -426,7 +426,7 @@ class Plugin:
         if runner is None or fixturedef.scope == "function":
             yield
             return
-        began, copy = _monotonic(), None
+        began, copy, runner.setups.is_new = _monotonic(), None, True
         if not self.whole and self.context.directory and copies.is_same_everywhere(fixturedef, runner.item):
             copy = copies.Copy(self.context.directory, fixturedef)
             if runner.has_others:

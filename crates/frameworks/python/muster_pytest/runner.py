@@ -234,6 +234,7 @@ class Runner:
         self.token = entry["token"]
         self.connection.queue({"type": "start", "token": self.token})
         self.reports, self.used_before = [], self.used
+        self.setups.is_new, self.setups.is_divisible = False, self.has_siblings and not entry.get("whole_group")
         self.decision = None
         self.ending = self.undecided = self.attempt_failed = False
         if entry.get("metrics"):
@@ -463,6 +464,8 @@ class Runner:
 
     def note_report(self, report):
         self.reports.append(report)
+        if self.item is not None:
+            self.setups.tell_keeper(self.connection)
         self.databases.look_for_files()
         self.failed_reports += report.failed and not hasattr(report, "wasxfail")
 

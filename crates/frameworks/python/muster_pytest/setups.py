@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     import pytest
 
     from muster_pytest.following import Idle
+    from muster_pytest.wire import Connection
 
 # Weak references to a lock for each import in progress. Only CPython frees a lock as soon as its import ends.
 IMPORT_LOCKS = getattr(importlib._bootstrap, "_module_locks", {}) if sys.implementation.name == "cpython" else {}
@@ -25,7 +26,7 @@ def is_installed(function: object) -> bool:
 
 
 class Setups:
-    """What a runner has set up for its whole session."""
+    """What a runner has set up for its whole session, and for the group of its test."""
 
     def __init__(self, idle: Idle) -> None:
         self.idle = idle
@@ -33,6 +34,10 @@ class Setups:
         self.have_teardown = False
         # One of the fixtures is the suite's own.
         self.have_own = False
+        # Another runner may take over a part of the group of the test in flight.
+        self.is_divisible = False
+        # That test has set up a shared fixture, and the keeper does not know.
+        self.is_new = False
         # To the lock of the outermost import in progress.
         self.importing: weakref.ref[object] | None = None
 
@@ -41,6 +46,12 @@ class Setups:
         if fixture is not None:
             self.have_teardown |= not self.idle.gives_nothing_back(fixture)
             self.have_own |= not is_installed(fixture.func)
+
+    def tell_keeper(self, connection: Connection) -> None:
+        """Otherwise it would take a slow first test for a slow setup, and leave other slots idle."""
+        if self.is_new and self.is_divisible and not connection.is_foreign():
+            self.is_new = False
+            connection.send({"type": "set_up"})
 
     def note_import(self, name: str) -> None:
         """Call when an import begins. A wrapper around it would show in tracebacks and warnings, so its lock tells its end."""

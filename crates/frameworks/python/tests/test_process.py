@@ -288,7 +288,7 @@ def test_a_test_goes_where_its_fixture_is(suite, keeper):
     first, second = keeper.fork(0, 2), keeper.fork(1, 2)
     first.until("want")
     first.give(names[0], others=True)
-    assert [first.next()["type"] for _ in range(2)] == ["start", "want"]
+    assert [first.next()["type"] for _ in range(3)] == ["start", "set_up", "want"]
     second.until("want")
     second.give(*names[1:], others=True)
     assert second.until("result")["outcome"] == "elsewhere"

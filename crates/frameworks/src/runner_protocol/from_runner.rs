@@ -66,6 +66,8 @@ pub enum RunnerMessage {
         /// Token of its lease.
         token: u64,
     },
+    /// The test in flight has set up fixtures that it shares with others.
+    SetUp {},
     /// A test of the batch's company has begun or ended.
     Companion {},
     /// A test program has died. The runner starts nothing until the keeper has stopped what it has left behind.

@@ -62,7 +62,8 @@ impl Gap {
 
     fn of<'a>(owner: Option<Stand>, tests: impl Iterator<Item = (&'a u64, &'a Start)> + Clone, pace: Pace) -> Self {
         let all_us = tests.clone().map(|(_, start)| pace.of(start)).sum();
-        let Stand { busy_us: mut before_us, mut group, mut opening_us, goal, .. } = owner.unwrap_or_default();
+        let Stand { busy_us: mut before_us, mut group, mut opening_us, setup_us: mut measured_us, goal, .. } =
+            owner.unwrap_or_default();
         let (mut blocks, mut file) = (Vec::<Block>::new(), None);
         for (from, start) in tests {
             let (us, is_bound) = (pace.of(start), pace.together(group, start.group));
@@ -70,10 +71,11 @@ impl Gap {
             // The owner of the gap is usually in the file of the next test.
             let divides_file = file.replace(file_of(start)).is_none_or(|file| file == file_of(start));
             if group != start.group {
-                opening_us = us;
+                (opening_us, measured_us) = (us, None);
             }
             // Another runner repeats the setup of the group. The owner may reach the test in about that time.
-            let setup_us = if divides_group { opening_us.saturating_sub(us) } else { 0 };
+            let setup_us = opening_us.saturating_sub(us).min(measured_us.unwrap_or(u64::MAX));
+            let setup_us = if divides_group { setup_us } else { 0 };
             let is_repeated = index_of(start) < goal && all_us <= CATCH_UP_US_MAX;
             match blocks.last_mut().filter(|_| is_bound) {
                 Some(block) => block.us += us,

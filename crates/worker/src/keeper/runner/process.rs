@@ -12,6 +12,7 @@ use super::super::attempt::Attempt;
 use super::super::spawn::Context;
 use super::order::CatchUp;
 use crate::limits::GROUP_WAIT_MS_MAX;
+use crate::system::clock;
 use crate::system::deadlock::Blocked;
 
 /// Bit that marks the tokens of templates and runners. No lease has it.
@@ -227,6 +228,13 @@ pub(super) fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
 }
 
 impl Runner {
+    /// Notes that the test in flight has set up shared fixtures.
+    pub(super) fn note_setup(&mut self) {
+        if let Some(current) = self.current.front().filter(|current| current.start.token == self.opening.token) {
+            self.opening.setup_us = Some(clock::monotonic_us().saturating_sub(current.started_us));
+        }
+    }
+
     /// Returns true if no test is in flight or handed over.
     pub(super) fn is_idle(&self) -> bool {
         self.current.is_empty() && self.fed.is_empty() && self.reserved.is_none()
@@ -321,6 +329,8 @@ pub(super) struct Opening {
     pub(super) token: u64,
     /// Its duration; the expected one until it has ended.
     pub(super) us: u64,
+    /// Time until it had set up its shared fixtures, once the runner has said so.
+    pub(super) setup_us: Option<u64>,
 }
 
 /// The time that a runner stays idle because more tests of its group are on the way.

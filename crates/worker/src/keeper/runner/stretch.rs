@@ -256,6 +256,8 @@ mod tests {
         let owner = |opening_us| [Stand { group: 1, opening_us, ..at(0, 0) }];
         assert_eq!(first(&waiting, Stand::default(), &owner(800_000)), None);
         assert!(first(&waiting, Stand::default(), &owner(20_000)).is_some());
+        let slow_test = owner(800_000).map(|owner| Stand { setup_us: Some(20_000), ..owner });
+        assert!(first(&waiting, Stand::default(), &slow_test).is_some());
     }
 
     #[test]

@@ -240,6 +240,7 @@ impl Keeper {
             at,
             group,
             opening_us: if runner.opening.group == group { runner.opening.us } else { 0 },
+            setup_us: runner.opening.setup_us.filter(|_| runner.opening.group == group),
             busy_us: busy_us(runner, self.pace(runner.run), now),
             goal: runner.catch_up.goal,
             first_held: None,

@@ -99,6 +99,7 @@ impl Keeper {
                 self.runner_wants(slot, now, items, ordered, can_wait)
             }
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
+            Some(RunnerMessage::SetUp {}) => self.slots[slot].runner.iter_mut().for_each(Runner::note_setup),
             Some(RunnerMessage::Companion {}) => self.companion_moved(slot, now),
             Some(RunnerMessage::Died {}) => return self.program_died(slot, now),
             Some(RunnerMessage::Database { shared }) => self.note_database(slot, shared),
@@ -241,7 +242,8 @@ impl Keeper {
         let until_ms = (start.timeout_ms > 0).then(|| now.monotonic_ms.saturating_add(start.timeout_ms));
         let (started_us, started_wall_ms) = (clock::monotonic_us(), clock::wall_ms());
         if start.group != runner.opening.group {
-            runner.opening = Opening { group: start.group, token, us: self.runners.suites.opening_us(&start) };
+            let us = self.runners.suites.opening_us(&start);
+            runner.opening = Opening { group: start.group, token, us, setup_us: None };
         }
         runner.catch_up.note_start(&start);
         let started =

@@ -39,6 +39,8 @@ pub(super) struct Stand {
     pub(super) group: u32,
     /// Duration of the first test of that group in this runner; 0 if it is unknown.
     pub(super) opening_us: u64,
+    /// The part of it in which fixtures were set up, if that is known.
+    pub(super) setup_us: Option<u64>,
     /// Time until the runner has finished the tests that it was given.
     pub(super) busy_us: u64,
     /// Index of a test that the runner will check after the earlier ones; 0 if there is none.
