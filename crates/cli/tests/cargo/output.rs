@@ -23,7 +23,7 @@ fn loggers_lose_no_line_while_other_tests_end() {
         std::io::Write::write_all(&mut std::io::stderr(), b\"LOG\\n\").unwrap(); lines += 1 }\n\
         std::fs::write(\"lines\", lines.to_string()).unwrap() }\n";
     let others: String = (0..300).map(|n| format!("#[test] fn b{n}() {{ ENDED.fetch_add(1, SeqCst); }}\n")).collect();
-    project.sandbox.write("tests/one.rs", &format!("{logs}{others}"));
+    project.sandbox.write("tests/one.rs", format!("{logs}{others}"));
     let done = project.run(&["--slots", "2", "--", "--test", "one", "--", "--nocapture"]).exits(0);
     assert_eq!([done.stdout.matches("LOG").count().to_string()], project.sandbox.lines("lines")[..]);
 }
