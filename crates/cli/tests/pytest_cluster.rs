@@ -60,6 +60,24 @@ class TestShop:
     assert_eq!(setups.len(), 8);
 }
 
+/// Each of the first tests ends only when the last one has run. So its worker has no slot for the tests behind them.
+#[test]
+fn slow_first_tests_hold_up_no_others() {
+    let module = "\
+import os, time, pytest
+
+@pytest.fixture(scope='module', autouse=True)
+def shared(): yield
+
+@pytest.mark.parametrize('number', range(12))
+def test_step(number):
+    with open('$NOTED', 'a') as file: file.write(f'{number}\\n')
+    while number < 2 and len(open('$NOTED').readlines()) < 12: time.sleep(0.01)
+";
+    let Some(ran) = run(&[("test_a.py".into(), module)], "12 selected = 12 passed") else { return };
+    assert_eq!(ran.len(), 12);
+}
+
 /// The second test passes without the first. So another worker must not confirm its failure alone.
 #[test]
 fn failure_is_confirmed_after_the_earlier_tests() {

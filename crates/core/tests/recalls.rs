@@ -111,9 +111,9 @@ fn two_silent_ticks_recall_leases() {
     let (mut world, hoarder) = hoarded(5);
     let idle = worker(&mut world, "w2");
     let mut recalls = Recalls::default();
-    recalls.tick(&world.state);
+    recalls.tick(&world.state, 0);
     assert_eq!(next(&mut recalls, &world, &[idle]), None);
-    recalls.tick(&world.state);
+    recalls.tick(&world.state, 0);
     let recall = next(&mut recalls, &world, &[idle]).expect("asked");
     assert_eq!((recall.session, recall.tokens.len()), (hoarder, 2), "the first one may be executed: 2 of 4");
 }
@@ -137,8 +137,8 @@ fn unanswered_recall_is_replaced() {
     recalls.started(hoarder, world.lease(0).token);
     assert!(next(&mut recalls, &world, &[idle]).is_some());
     assert_eq!(next(&mut recalls, &world, &[idle]), None);
-    recalls.tick(&world.state);
-    recalls.tick(&world.state);
+    recalls.tick(&world.state, 0);
+    recalls.tick(&world.state, 0);
     assert_eq!(
         next(&mut recalls, &world, &[idle]).expect("others").tokens.len(),
         2,
@@ -191,7 +191,7 @@ fn worker_that_awaits_a_check_takes_over() {
 
     // Both may be in their checks, and must not pass the task back and forth.
     recalls.doubted(hoarder, world.lease(0).token);
-    (0..3).for_each(|_| recalls.tick(&world.state));
+    (0..3).for_each(|_| recalls.tick(&world.state, 0));
     assert_eq!(next(&mut recalls, &world, &[hoarder, checker]), None);
     let idle = worker(&mut world, "w3");
     let tokens = vec![world.lease(1).token];

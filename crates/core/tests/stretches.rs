@@ -123,12 +123,22 @@ fn only_long_tests_overtake_the_list() {
 
 /// Returns the tasks that an idle worker gets from one that holds all. The first tests took these times; the next runs.
 fn recalled(groups: u32, taken_ms: &[u64]) -> Vec<u32> {
+    recalled_after_setup(groups, taken_ms, None)
+}
+
+/// The same, if the running test has had a setup of so many milliseconds, and has run for so many since.
+fn recalled_after_setup(groups: u32, taken_ms: &[u64], times_ms: Option<(u64, u64)>) -> Vec<u32> {
     let mut world = suite(groups, 10);
     let holder = worker(&mut world, "w1", 1);
     grant(&mut world, &[(holder, 100)]);
     (0..).zip(taken_ms).for_each(|(index, wall_ms)| pass(&mut world, index, *wall_ms));
     let mut recalls = Recalls::default();
-    recalls.started(holder, world.lease(taken_ms.len() as u32).token);
+    let token = world.lease(taken_ms.len() as u32).token;
+    recalls.started(holder, token);
+    if let Some((setup_ms, running_ms)) = times_ms {
+        recalls.set_up(&world.state, holder, Setup { token, wall_us: setup_ms * 1_000 }, 0);
+        recalls.tick(&world.state, running_ms);
+    }
     let idle = worker(&mut world, "w2", 1);
     let tokens = recalls.next(&world.state, &BTreeMap::from([(idle, 2)])).map_or_else(Vec::new, |recall| recall.tokens);
     (taken_ms.len() as u32..groups * 10).filter(|index| tokens.contains(&world.lease(*index).token)).collect()
@@ -139,6 +149,13 @@ fn tests_move_only_if_they_outlast_the_setup() {
     assert_eq!(recalled(1, &[]), [], "the setup may be running");
     assert_eq!(recalled(1, &[5_000, 30]), []);
     assert_eq!(recalled(1, &[5_000, 4_000]), all(6..10));
+}
+
+#[test]
+fn slow_first_test_keeps_no_tests_on_its_worker() {
+    assert_eq!(recalled_after_setup(1, &[], Some((5, 0))), all(5..10));
+    assert_eq!(recalled_after_setup(1, &[], Some((5_000, 500))), [], "the tests may be quick");
+    assert_eq!(recalled_after_setup(1, &[], Some((5_000, 2_000))), all(5..10));
 }
 
 #[test]

@@ -359,6 +359,9 @@ impl<'a> Session<'a> {
             keeper_event::Kind::Started(started) if started.postponed => {
                 self.feed(Input::Postponed { token: started.token })
             }
+            keeper_event::Kind::Started(started) if started.setup_us > 0 => {
+                self.feed(Input::SetUp { token: started.token, wall_us: started.setup_us })
+            }
             keeper_event::Kind::Started(started) => self.feed(Input::Started { token: started.token }),
             keeper_event::Kind::Exited(exited) if exited.cause() == StopCause::NotStarted => {
                 self.feed(Input::NotStarted { token: exited.token });

@@ -1,7 +1,7 @@
 //! Derives the next actions from state and time: starts, announcements, reports, credits, heartbeats.
 
 use muster_proto::v1::worker_message::Kind;
-use muster_proto::v1::{Credits as CreditsMessage, Heartbeat, Lease, Started};
+use muster_proto::v1::{Credits as CreditsMessage, Heartbeat, Lease, Setup, Started};
 
 use super::credits::Waiting;
 use super::lease_table::Stage;
@@ -125,6 +125,7 @@ impl Agent {
             started.doubtful.extend(given.doubtful_us.and(Some(token)));
             started.doubtful_us.extend(given.doubtful_us);
             started.postponed.extend(given.postponed.then_some(token));
+            started.setups.extend(given.setup_us.map(|wall_us| Setup { token, wall_us }));
         }
         if !started.tokens.is_empty() {
             self.send(Kind::Started(started));

@@ -34,6 +34,8 @@ pub(super) struct HeldLease {
     pub(super) stage: Stage,
     /// Outcome of the attempt if this worker stops it.
     pub(super) stopped_as: Option<Outcome>,
+    /// Set if the attempt has set up what its group shares: how long that took.
+    pub(super) setup_us: Option<u64>,
     /// Set if the attempt has failed, and gets a check: how long it took.
     pub(super) doubtful_us: Option<u64>,
     /// The attempt waits for another process, which will start it again.
@@ -110,6 +112,7 @@ impl LeaseTable {
             slots,
             stage: Stage::Waiting,
             stopped_as: None,
+            setup_us: None,
             doubtful_us: None,
             postponed: false,
         };
@@ -187,6 +190,14 @@ impl LeaseTable {
         (given.stage, given.postponed) = (Stage::Running { since_ms: now_ms }, false);
         self.running.insert((now_ms, token));
         self.unannounced.insert((now_ms, token));
+    }
+
+    /// Notes the duration of a running attempt's setup, so that it is announced.
+    pub(super) fn note_setup(&mut self, token: u64, wall_us: u64) {
+        if let Some(HeldLease { stage: Stage::Running { since_ms }, setup_us, .. }) = self.given.get_mut(&token) {
+            *setup_us = Some(wall_us);
+            self.unannounced.insert((*since_ms, token));
+        }
     }
 
     /// Notes that a running attempt waits again, so that this is announced. A doubtful one is known to wait.

@@ -47,6 +47,13 @@ pub enum Input {
         /// Token of its lease.
         token: u64,
     },
+    /// The attempt has set up what its group shares.
+    SetUp {
+        /// Token of its lease.
+        token: u64,
+        /// Duration of the setup.
+        wall_us: u64,
+    },
     /// The attempt has failed, and the keeper will check that before it ends.
     Doubtful {
         /// Token of its lease.
@@ -222,6 +229,7 @@ impl Agent {
             Input::Message(message) => self.message(now_ms, message),
             Input::KeeperReady => self.keeper_ready(),
             Input::Started { token } => self.started(now_ms, token),
+            Input::SetUp { token, wall_us } => self.book.note_setup(token, wall_us),
             Input::Doubtful { token, wall_us } => self.book.doubt(token, wall_us),
             Input::Postponed { token } => self.book.postpone(token),
             Input::Exited { token, wall_us } => self.exited(token, wall_us),

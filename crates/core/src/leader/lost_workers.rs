@@ -35,7 +35,7 @@ impl<C: Caller> Leader<C> {
             self.give_up(session, format!("no message for {seconds:.1} s"));
         }
         self.repeat_hellos();
-        self.recalls.tick(now.state);
+        self.recalls.tick(now.state, now.ms());
         self.plan_due = true;
     }
 

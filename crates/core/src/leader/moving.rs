@@ -16,9 +16,27 @@ pub(super) enum Move {
     Part,
 }
 
+/// The setup of a group, as its worker has measured it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Measured {
+    /// Token of the lease whose test did the setup.
+    pub(super) token: u64,
+    pub(super) setup_us: u64,
+    /// Time at which the leader heard of it.
+    pub(super) heard_ms: u64,
+    /// Time for which that test has run since; 0 once it has ended.
+    pub(super) running_us: u64,
+}
+
 /// Returns the move that probably saves time. A session holds the tasks `held` of `group`. `has_started`: one of them is
 /// known to run.
-pub(super) fn of(run: &Run, group: u32, held: &BTreeSet<u32>, has_started: bool) -> Option<Move> {
+pub(super) fn of(
+    run: &Run,
+    group: u32,
+    held: &BTreeSet<u32>,
+    has_started: bool,
+    measured: Option<&Measured>,
+) -> Option<Move> {
     let (first, last) = (held.first()?, held.last()?);
     let last = first.saturating_add(MOVING_NEIGHBOURS_MAX).min(*last);
     let near = (first.saturating_sub(MOVING_NEIGHBOURS_MAX)..=last).filter_map(|index| run.task(index));
@@ -30,12 +48,14 @@ pub(super) fn of(run: &Run, group: u32, held: &BTreeSet<u32>, has_started: bool)
     // The first test includes the setup.
     let (opening, rest) = tasks.split_first()?;
     let known_us = |task: &Task| taken_us(task).or_else(|| (task.expected_us > 0).then_some(task.expected_us));
-    let shortest_us = rest.iter().copied().filter_map(known_us).min()?;
-    let setup_us = known_us(opening)?.saturating_sub(shortest_us);
-    let latest_us = taken.last().copied().unwrap_or(shortest_us);
+    let shortest_us = rest.iter().copied().filter_map(known_us).min();
+    let estimated_us = known_us(opening).zip(shortest_us).map(|(first_us, other_us)| first_us.saturating_sub(other_us));
+    let setup_us = estimated_us.into_iter().chain(measured.map(|measured| measured.setup_us)).min()?;
+    let running_us = measured.map_or(0, |measured| measured.running_us);
+    let latest_us = taken.last().copied().or(shortest_us).unwrap_or(running_us);
     let waiting = held.iter().skip(1).filter_map(|index| run.task(*index));
     let work_us: u64 = waiting.map(|task| known_us(task).unwrap_or(latest_us)).sum();
-    (setup_us <= MOVING_SETUP_CHEAP_US.max(work_us / 2)).then_some(Move::Part)
+    (setup_us <= MOVING_SETUP_CHEAP_US.max(work_us.saturating_add(running_us) / 2)).then_some(Move::Part)
 }
 
 /// Returns the duration of a task that has run to its end.

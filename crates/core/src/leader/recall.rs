@@ -15,10 +15,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_proto::v1::TaskRef;
+use muster_proto::v1::{Setup, TaskRef};
 
 use super::limits::RECALL_ANSWER_TICKS_MAX;
-use super::moving::{self, Move};
+use super::moving::{self, Measured, Move};
 use crate::State;
 use crate::schedule::demand::kept_sessions;
 use crate::schedule::{Freed, has_stretches, idle_slots};
@@ -51,6 +51,8 @@ pub struct Recalls {
     known: BTreeMap<(u64, u64), Known>,
     /// Sessions and tokens of the started leases that wait for a check.
     doubtful: BTreeSet<(u64, u64)>,
+    /// The last setup of each group that a session holds.
+    setups: BTreeMap<(u64, GroupKey), Measured>,
     /// Leases with tokens below these were granted before the last tick, and before the tick before it.
     granted_before: [u64; 2],
 }
@@ -64,6 +66,15 @@ impl Recalls {
     /// Notes that a worker executes this lease.
     pub fn started(&mut self, session: u64, token: u64) {
         self.known.insert((session, token), Known::Started);
+    }
+
+    /// Notes that the test of a started lease has set up what its group shares.
+    pub fn set_up(&mut self, state: &State, session: u64, setup: Setup, now_ms: u64) {
+        let at = state.session(session).and_then(|session| session.leased(setup.token));
+        if let Some(group) = at.and_then(|at| Some((at.run, state.task(at)?.group()))) {
+            let measured = Measured { token: setup.token, setup_us: setup.wall_us, heard_ms: now_ms, running_us: 0 };
+            self.setups.insert((session, group), measured);
+        }
     }
 
     /// Notes that a started lease has failed, and waits for its check.
@@ -94,8 +105,11 @@ impl Recalls {
     }
 
     /// Counts a tick and forgets leases that have ended.
-    pub fn tick(&mut self, state: &State) {
+    pub fn tick(&mut self, state: &State, now_ms: u64) {
         self.granted_before = [state.next_token(), self.granted_before[0]];
+        for measured in self.setups.values_mut() {
+            measured.running_us = now_ms.saturating_sub(measured.heard_ms).saturating_mul(1_000);
+        }
         self.forget_ended(state);
         for known in self.known.values_mut() {
             if let Known::Asked(ticks) = known {
@@ -109,6 +123,12 @@ impl Recalls {
             |(session, token): &(u64, u64)| state.session(*session).is_some_and(|session| session.holds(*token));
         self.known.retain(|lease, _| is_held(lease));
         self.doubtful.retain(is_held);
+        self.setups.retain(|(session, group), measured| {
+            if !is_held(&(*session, measured.token)) {
+                measured.running_us = 0;
+            }
+            state.session(*session).is_some_and(|session| session.groups.contains_key(group))
+        });
     }
 
     /// Returns the next leases to ask back, if slots are idle. `credits` is the number of leases that each session
@@ -163,7 +183,7 @@ impl Recalls {
         let has_spare = !session.has_no_spare_work();
         let movable = |(key, held): (&GroupKey, &BTreeSet<u32>)| {
             let run = state.run(key.0).filter(|run| has_stretches(run, key.1))?;
-            let how = moving::of(run, key.1, held, started.contains(key))?;
+            let how = moving::of(run, key.1, held, started.contains(key), self.setups.get(&(session.id(), *key)))?;
             (how == Move::Part || has_spare).then_some((*key, how))
         };
         session.groups.iter().filter_map(movable).collect()

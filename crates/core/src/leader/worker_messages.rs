@@ -11,7 +11,6 @@ use super::limits::{EARLY_MESSAGES_MAX, REPORTS_IN_FLIGHT_MAX};
 use super::pending::Origin;
 use super::reports::hold_to_limits;
 use super::{Caller, CloseReason, Leader, Notice, Now};
-use crate::State;
 use crate::earlier;
 use crate::state::task::Lease;
 
@@ -50,7 +49,7 @@ impl<C: Caller> Leader<C> {
                 }
                 self.record(FinishAttempts { session, reports }, Origin::Reports { stream, seq });
             }
-            (Some(session), WorkerInput::Started(started)) => self.started(now.state, session, &started),
+            (Some(session), WorkerInput::Started(started)) => self.started(now, session, &started),
             (Some(session), WorkerInput::Credits(credits)) => {
                 self.sessions.entry(session).and_modify(|info| info.credits = credits);
                 self.plan_due = true;
@@ -79,11 +78,12 @@ impl<C: Caller> Leader<C> {
         }
     }
 
-    fn started(&mut self, state: &State, session: u64, started: &Started) {
-        let Some(known) = state.session(session) else { return };
+    fn started(&mut self, now: Now<'_>, session: u64, started: &Started) {
+        let Some(known) = now.state.session(session) else { return };
         let tokens: BTreeSet<_> = started.tokens.iter().collect();
         let attempts: Vec<_> = tokens.into_iter().filter_map(|token| Some((*token, known.leased(*token)?))).collect();
         attempts.iter().for_each(|(token, _)| self.recalls.started(session, *token));
+        started.setups.iter().for_each(|setup| self.recalls.set_up(now.state, session, *setup, now.ms()));
         self.plan_due |= !attempts.is_empty();
         if let Some(info) = self.sessions.get_mut(&session).filter(|_| !started.doubtful.is_empty()) {
             info.doubtful_us.extend(started.doubtful.iter().copied().zip(started.doubtful_us.iter().copied()));

@@ -234,7 +234,7 @@ class Runner:
         self.token = entry["token"]
         self.connection.queue({"type": "start", "token": self.token})
         self.reports, self.used_before = [], self.used
-        self.setups.is_new, self.setups.is_divisible = False, self.has_siblings and not entry.get("whole_group")
+        self.setups.is_new, self.setups.is_divisible = False, not self.context.one_slot and not entry.get("whole_group")
         self.decision = None
         self.ending = self.undecided = self.attempt_failed = False
         if entry.get("metrics"):

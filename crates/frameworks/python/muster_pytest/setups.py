@@ -34,7 +34,7 @@ class Setups:
         self.have_teardown = False
         # One of the fixtures is the suite's own.
         self.have_own = False
-        # Another runner may take over a part of the group of the test in flight.
+        # Another runner or worker may take over a part of the group of the test in flight.
         self.is_divisible = False
         # That test has set up a shared fixture, and the keeper does not know.
         self.is_new = False

@@ -163,7 +163,7 @@ def test_a_test_that_may_run_again_keeps_its_time_limit(suite, keeper):
     runner = keeper.fork()
     runner.until("want")
     runner.give("test_a.py::test_0")
-    assert [runner.next()["type"] for _ in range(2)] == ["start", "want"]
+    assert [runner.next()["type"] for _ in range(3)] == ["start", "set_up", "want"]
     runner.give("test_a.py::test_1")
     # The second attempt asked, for it passed; the last one of this test has failed, and asks when it is over.
     assert runner.next()["outcome"] == "passed"

@@ -25,7 +25,7 @@ def test_teardown_belongs_to_the_last_test_that_stays(suite, keeper):
     runner = keeper.fork()
     runner.until("want")
     runner.give("test_a.py::test_long", "test_a.py::test_next")
-    runner.until("start")
+    runner.until("set_up")
     while not (root / "begun").exists():
         assert runner.channel.silent(0.01)
     runner.channel.send("recall")

@@ -106,8 +106,8 @@ def test_wants_are_said_once_for_each_answer(suite, keeper):
     runner = keeper.fork()
     runner.until("want")
     runner.give("test_a.py::test_plain", "test_a.py::test_1", "test_a.py::test_0")
-    kinds = [runner.next()["type"] for _ in range(6)]
-    assert kinds == ["start", "result", "start", "result", "start", "want"]
+    kinds = [runner.next()["type"] for _ in range(7)]
+    assert kinds == ["start", "result", "start", "set_up", "result", "start", "want"]
     runner.channel.send("drained")
     assert [runner.next()["type"] for _ in range(2)] == ["result", "want"]
     assert runner.channel.silent()

@@ -228,11 +228,12 @@ pub(super) fn held_by(runner: &Runner) -> impl Iterator<Item = &Start> {
 }
 
 impl Runner {
-    /// Notes that the test in flight has set up shared fixtures.
-    pub(super) fn note_setup(&mut self) {
-        if let Some(current) = self.current.front().filter(|current| current.start.token == self.opening.token) {
-            self.opening.setup_us = Some(clock::monotonic_us().saturating_sub(current.started_us));
-        }
+    /// Notes that the test in flight has set up shared fixtures. Returns its token and that time, if it opens its group.
+    pub(super) fn note_setup(&mut self) -> Option<(u64, u64)> {
+        let current = self.current.front().filter(|current| current.start.token == self.opening.token)?;
+        let setup_us = clock::monotonic_us().saturating_sub(current.started_us).max(1);
+        self.opening.setup_us = Some(setup_us);
+        Some((self.opening.token, setup_us))
     }
 
     /// Returns true if no test is in flight or handed over.

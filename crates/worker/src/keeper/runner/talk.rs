@@ -99,7 +99,7 @@ impl Keeper {
                 self.runner_wants(slot, now, items, ordered, can_wait)
             }
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
-            Some(RunnerMessage::SetUp {}) => self.slots[slot].runner.iter_mut().for_each(Runner::note_setup),
+            Some(RunnerMessage::SetUp {}) => return self.test_has_set_up(slot),
             Some(RunnerMessage::Companion {}) => self.companion_moved(slot, now),
             Some(RunnerMessage::Died {}) => return self.program_died(slot, now),
             Some(RunnerMessage::Database { shared }) => self.note_database(slot, shared),
@@ -251,6 +251,14 @@ impl Keeper {
         runner.current.push_back(Current { start, started_us, started_wall_ms, until_ms, revoked, told: None });
         limit(runner, process, now);
         self.link.push(keeper_event::Kind::Started(started))
+    }
+
+    /// The coordinator must know the time too: it decides whether other workers repeat the setup.
+    fn test_has_set_up(&mut self, slot: usize) -> io::Result<()> {
+        let Some((token, setup_us)) = self.slots[slot].runner.as_mut().and_then(Runner::note_setup) else {
+            return Ok(());
+        };
+        self.link.push(keeper_event::Kind::Started(KeeperStarted { token, setup_us, ..KeeperStarted::default() }))
     }
 
     fn test_ended(&mut self, slot_number: usize, now: Now, result: &TestResult) -> io::Result<()> {
