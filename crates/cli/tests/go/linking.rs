@@ -90,6 +90,18 @@ fn changed_c_library_is_linked_again() {
     }
 }
 
+/// Go 1.27 would find its own archives there, and refuse the `-L` of the test above.
+#[test]
+fn go_does_not_build_inside_the_module() {
+    let Some(module) = module() else { return };
+    let outside = tempfile::tempdir().expect("a temporary directory");
+    for (data, builds_there) in [(module.sandbox.path(".muster"), false), (outside.path().join("data"), true)] {
+        let data = data.to_str().expect("UTF-8");
+        let done = run_with(&module, ("MUSTER_DATA_DIR", data), &["-x"]).says("WORK=");
+        assert_eq!(done.stderr.contains(&format!("WORK={data}/")), builds_there, "{}", done.stderr);
+    }
+}
+
 #[test]
 fn own_toolexec_still_starts_the_linker() {
     let Some(module) = module() else { return };

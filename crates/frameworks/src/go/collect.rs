@@ -54,7 +54,9 @@ pub fn collect(
     let mut command = build::command(request, profile.as_ref())?;
     record_in(&mut command, &notes_in(&work));
     command.env(KEEP_VARIABLE, request.dir);
-    if std::env::var_os(WORK_VARIABLE).is_none() {
+    // For cgo's `-L`, Go 1.27 searches directories of the module, and refuses its own archives if it finds them there.
+    let is_in_module = work.canonicalize().map_err(io_error)?.starts_with(real_base(request));
+    if std::env::var_os(WORK_VARIABLE).is_none() && !is_in_module {
         command.env(WORK_VARIABLE, &work);
     }
     let (starts, over) = (Mutex::new(starts), AtomicBool::new(false));
@@ -90,6 +92,10 @@ pub fn collect(
     built.and_then(|()| taken.and(covered).map_err(io_error))
 }
 
+fn real_base(request: &Request<'_>) -> PathBuf {
+    request.base.canonicalize().unwrap_or_else(|_| request.base.to_owned())
+}
+
 fn is_replaced(word: &str) -> bool {
     let flag = word.strip_prefix("-test.").unwrap_or_default();
     let (name, value) = flag.split_once('=').unwrap_or((flag, ""));
@@ -113,10 +119,9 @@ struct Packages<'a> {
 
 impl<'a> Packages<'a> {
     fn new(request: &'a Request<'a>, profile: Option<Profile>, listed: &'a (dyn Fn(Listing) + Sync)) -> Self {
-        let base = request.base.canonicalize().unwrap_or_else(|_| request.base.to_owned());
         Self {
             request,
-            base,
+            base: real_base(request),
             profile,
             programs: Mutex::default(),
             unselected: Mutex::new(Some(Vec::new())),
