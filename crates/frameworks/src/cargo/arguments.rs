@@ -66,10 +66,13 @@ impl Arguments {
     }
 }
 
-/// Returns the value of `--manifest-path`.
+/// Returns the value of `--manifest-path`, or of its short form `-m`.
 pub fn manifest_in(words: &[OsString]) -> Option<String> {
     let cargo = words.iter().take_while(|word| *word != "--").map(|word| word.to_string_lossy().into_owned());
-    values_of("--manifest-path", &cargo.collect::<Vec<_>>()).pop().map(str::to_owned)
+    let cargo: Vec<String> = cargo.collect();
+    let joined = || cargo.iter().find_map(|word| word.strip_prefix("-m"));
+    let value = ["--manifest-path", "-m"].into_iter().find_map(|option| values_of(option, &cargo).pop());
+    value.or_else(joined).map(str::to_owned)
 }
 
 /// Removes `--message-format`, which muster sets itself. Returns true if its value is `short`.
@@ -109,6 +112,15 @@ mod tests {
         let read = read("--no-fail-fast --locked -- --nocapture --show-output -q --color=always").expect("fine");
         assert_eq!(read.cargo, ["--locked"]);
         assert_eq!((read.harness.len(), read.shows_output()), (4, true));
+    }
+
+    #[test]
+    fn manifest_is_found_in_each_form() {
+        let found = |line: &str| manifest_in(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
+        for line in ["--manifest-path a", "--lib --manifest-path=a", "-m a", "-m=a", "--lib -ma"] {
+            assert_eq!(found(line).as_deref(), Some("a"), "{line}");
+        }
+        assert_eq!(found("--lib -- -m a"), None);
     }
 
     #[test]
