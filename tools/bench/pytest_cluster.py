@@ -35,6 +35,7 @@ def module(tests: int, seconds: str, fixture: str = "", check: str = "True") -> 
 SUITES = {
     "few slow tests": (1, module(24, "0.5")),
     "slow tests last": (1, module(300, "1 if n >= 294 else 0.002")),
+    "slow first tests": (1, module(30, "4 if n < 2 else 0.4", FIXTURE.format("module", 0))),
     "uneven tests": (30, module(30, "0.002 * (n * 7 % 19 + 1)")),
     "slow module fixtures": (12, module(30, "0.01", FIXTURE.format("module", 0.8))),
     "one large module": (1, module(600, "0.02", FIXTURE.format("module", 0.8))),
