@@ -156,3 +156,24 @@ def test_next(n):
     suite.muster(&["--slots=3"]).exits(0).says("5 selected = 5 passed");
     assert!(!suite.sandbox.path("again/idle").exists());
 }
+
+/// Two tests are slow in the first run. In the second one, all others wait until the second of them has begun.
+#[test]
+fn long_test_does_not_wait_behind_another() {
+    let tests = "\
+import os, time, pytest
+@pytest.mark.parametrize('n', range(20))
+def test_step(n):
+    if not os.path.exists(b'again'): return time.sleep(1.5 if n < 2 else 0)
+    if n == 1: os.mkdir(b'again/begun')
+    deadline = time.monotonic() + 10
+    while not os.path.exists(b'again/begun'):
+        if time.monotonic() > deadline: return os.makedirs(b'again/late', exist_ok=True)
+        time.sleep(0.01)
+";
+    let Some(suite) = Suite::new(&[("test_a.py", tests)]) else { return };
+    suite.muster(&["--slots=2"]).exits(0);
+    suite.sandbox.write("again/run", "");
+    suite.muster(&["--slots=2"]).exits(0).says("20 selected = 20 passed");
+    assert!(!suite.sandbox.path("again/late").exists());
+}

@@ -13,7 +13,8 @@ use super::process::{Current, Runner, Stage, Template, held_by};
 use super::stretch;
 use super::waiting::{Pace, Stand, begin_at, index_of};
 use crate::limits::{
-    QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LOW, STRETCH_RENEWAL_US, SUITE_TURN_MS,
+    QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LONG_US, STRETCH_LOW, STRETCH_RENEWAL_US,
+    SUITE_TURN_MS,
 };
 
 /// Needs of a test that any runner of its suite can execute.
@@ -156,7 +157,9 @@ impl Keeper {
 
     /// Returns true if more tests for this busy runner would wait while another slot could run them.
     fn would_hold_up(&self, runner: &Runner, now: Now) -> bool {
-        self.is_near_the_end(runner.run) && self.is_busy(runner, now)
+        // Later, tests come back only for an idle slot, and a long one would then begin too late.
+        let is_long = || busy_us(runner, self.pace(runner.run), now) > STRETCH_LONG_US;
+        (self.is_near_the_end(runner.run) || is_long()) && self.is_busy(runner, now)
     }
 
     /// Returns true if the runner is one of several, and will not need more tests soon.
