@@ -159,6 +159,24 @@ fn slow_first_test_keeps_no_tests_on_its_worker() {
 }
 
 #[test]
+fn setup_in_the_middle_of_a_group_counts() {
+    let recalled = |opening_ms, other_ms| {
+        let mut world = suite(1, 20);
+        let (holder, mut recalls) = (worker(&mut world, "w1", 1), Recalls::default());
+        grant(&mut world, &[(holder, 100)]);
+        pass_all(&mut world, 0..10, other_ms);
+        recalls.set_up(&world.state, holder, Setup { token: world.lease(10).token, wall_us: 800_000 }, 0);
+        pass(&mut world, 10, opening_ms);
+        pass_all(&mut world, 11..17, other_ms);
+        recalls.started(holder, world.lease(17).token);
+        let idle = worker(&mut world, "w2", 1);
+        recalls.next(&world.state, &BTreeMap::from([(idle, 2)])).is_some()
+    };
+    assert!(!recalled(820, 20));
+    assert!(recalled(810, 790), "each test has that setup");
+}
+
+#[test]
 fn group_that_has_not_begun_moves_whole() {
     assert_eq!(recalled(2, &[]), all(10..20));
 }

@@ -21,6 +21,8 @@ pub(super) enum Move {
 pub(super) struct Measured {
     /// Token of the lease whose test did the setup.
     pub(super) token: u64,
+    /// Index of that test.
+    pub(super) index: u32,
     pub(super) setup_us: u64,
     /// Time at which the leader heard of it.
     pub(super) heard_ms: u64,
@@ -45,11 +47,12 @@ pub(super) fn of(
     if taken.is_empty() && !has_started {
         return Some(Move::Whole);
     }
-    // The first test includes the setup.
     let (opening, rest) = tasks.split_first()?;
     let known_us = |task: &Task| taken_us(task).or_else(|| (task.expected_us > 0).then_some(task.expected_us));
     let shortest_us = rest.iter().copied().filter_map(known_us).min();
-    let estimated_us = known_us(opening).zip(shortest_us).map(|(first_us, other_us)| first_us.saturating_sub(other_us));
+    // This test includes the setup, but also its own fixtures, which the others set up as well.
+    let opening_us = measured.map_or_else(|| known_us(opening), |measured| taken_us(run.task(measured.index)?));
+    let estimated_us = opening_us.zip(shortest_us).map(|(opening_us, other_us)| opening_us.saturating_sub(other_us));
     let setup_us = estimated_us.into_iter().chain(measured.map(|measured| measured.setup_us)).min()?;
     let running_us = measured.map_or(0, |measured| measured.running_us);
     let latest_us = taken.last().copied().or(shortest_us).unwrap_or(running_us);

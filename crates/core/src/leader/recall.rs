@@ -71,9 +71,10 @@ impl Recalls {
     /// Notes that the test of a started lease has set up what its group shares.
     pub fn set_up(&mut self, state: &State, session: u64, setup: Setup, now_ms: u64) {
         let at = state.session(session).and_then(|session| session.leased(setup.token));
-        if let Some(group) = at.and_then(|at| Some((at.run, state.task(at)?.group()))) {
-            let measured = Measured { token: setup.token, setup_us: setup.wall_us, heard_ms: now_ms, running_us: 0 };
-            self.setups.insert((session, group), measured);
+        if let Some((TaskRef { run, index }, task)) = at.and_then(|at| Some((at, state.task(at)?))) {
+            let Setup { token, wall_us: setup_us } = setup;
+            let measured = Measured { token, index, setup_us, heard_ms: now_ms, running_us: 0 };
+            self.setups.insert((session, (run, task.group())), measured);
         }
     }
 
