@@ -38,11 +38,11 @@ impl Gap {
     /// Leaves out the rest of a group that stays with its runner. Idle slots ask after every test, so walking through it
     /// would take quadratic time.
     pub(super) fn all(waiting: &Waiting, others: &[Stand], pace: Pace) -> Vec<Self> {
-        Self::before(u64::MAX, waiting, others, pace)
+        Self::before(u64::MAX, waiting, Stand::default(), others, pace)
     }
 
-    /// The same for the tests before a position. All `others` must stand before it.
-    pub(super) fn before(end: u64, waiting: &Waiting, others: &[Stand], pace: Pace) -> Vec<Self> {
+    /// The same for the tests before a position, as the runner `own` sees them. All `others` must stand before it.
+    pub(super) fn before(end: u64, waiting: &Waiting, own: Stand, others: &[Stand], pace: Pace) -> Vec<Self> {
         let keeps_order = front::has_leader(waiting, others);
         let mut stands: Vec<Stand> = match keeps_order {
             true => front::stands(waiting, others),
@@ -55,12 +55,17 @@ impl Gap {
             let tests = waiting.range((owner.and_then(|owner| owner.at).map_or(Unbounded, Excluded), end));
             let edges = [tests.clone().next()?.1, tests.clone().next_back()?.1];
             let stays = owner.is_some_and(|owner| edges.iter().all(|start| pace.together(owner.group, start.group)));
-            (!stays).then(|| Self::of(owner, tests, pace))
+            (!stays).then(|| Self::of(owner, own, tests, pace))
         };
         owners.zip(ends).skip(usize::from(keeps_order)).filter_map(gap).collect()
     }
 
-    fn of<'a>(owner: Option<Stand>, tests: impl Iterator<Item = (&'a u64, &'a Start)> + Clone, pace: Pace) -> Self {
+    fn of<'a>(
+        owner: Option<Stand>,
+        own: Stand,
+        tests: impl Iterator<Item = (&'a u64, &'a Start)> + Clone,
+        pace: Pace,
+    ) -> Self {
         let all_us = tests.clone().map(|(_, start)| pace.of(start)).sum();
         let Stand { busy_us: mut before_us, mut group, mut opening_us, setup_us: mut measured_us, goal, .. } =
             owner.unwrap_or_default();
@@ -75,7 +80,7 @@ impl Gap {
             }
             // Another runner repeats the setup of the group. The owner may reach the test in about that time.
             let setup_us = opening_us.saturating_sub(us).min(measured_us.unwrap_or(u64::MAX));
-            let setup_us = if divides_group { setup_us } else { 0 };
+            let setup_us = if divides_group && !own.is_set_up_for(*from, start) { setup_us } else { 0 };
             let is_repeated = index_of(start) < goal && all_us <= CATCH_UP_US_MAX;
             match blocks.last_mut().filter(|_| is_bound) {
                 Some(block) => block.us += us,

@@ -73,7 +73,7 @@ fn taking_over(end: u64, waiting: &Waiting, own: Stand, others: &[Stand], pace: 
     let last = others.iter().filter_map(|other| other.at).max();
     // Runners that have no test yet will divide the part again.
     let parts = 2 + others.iter().filter(|other| other.at.is_none()).count() as u64;
-    let gaps = Gap::before(end, waiting, others, pace);
+    let gaps = Gap::before(end, waiting, own, others, pace);
     let part = |gap: &Gap| gap.part(parts, parts == 2 && gap.owner.is_some_and(|owner| owner.at == last));
     let worth = |us: u64, from: u64| if Some(from) > own.at { us * STRETCH_AHEAD_FACTOR } else { us };
     let (_, from) = gaps.iter().filter_map(part).max_by_key(|(us, from)| (worth(*us, *from), u64::MAX - from))?;
@@ -258,6 +258,17 @@ mod tests {
         assert!(first(&waiting, Stand::default(), &owner(20_000)).is_some());
         let slow_test = owner(800_000).map(|owner| Stand { setup_us: Some(20_000), ..owner });
         assert!(first(&waiting, Stand::default(), &slow_test).is_some());
+    }
+
+    #[test]
+    fn runner_with_the_fixtures_needs_no_setup() {
+        let mut waiting = even(100, |_| 1);
+        waiting.retain(|index, _| *index > 50);
+        let owner = [Stand { group: 1, opening_us: 800_000, ..at(50, 0) }];
+        let own = |place, has_fixtures| Stand { group: 1, has_fixtures, ..at(place, 0) };
+        assert_eq!(first(&waiting, own(20, true), &owner), Some(72));
+        assert_eq!(first(&waiting, own(20, false), &owner), None);
+        assert_eq!(first(&waiting, own(120, true), &owner), None, "it would get a new process");
     }
 
     #[test]

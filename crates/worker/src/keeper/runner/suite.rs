@@ -242,6 +242,7 @@ impl Keeper {
         Stand {
             at,
             group,
+            has_fixtures: !runner.told_drained,
             opening_us: if runner.opening.group == group { runner.opening.us } else { 0 },
             setup_us: runner.opening.setup_us.filter(|_| runner.opening.group == group),
             busy_us: busy_us(runner, self.pace(runner.run), now),

@@ -37,6 +37,8 @@ pub(super) struct Stand {
     pub(super) at: Option<u64>,
     /// Group of that test.
     pub(super) group: u32,
+    /// True if it has not torn down what that group shares.
+    pub(super) has_fixtures: bool,
     /// Duration of the first test of that group in this runner; 0 if it is unknown.
     pub(super) opening_us: u64,
     /// The part of it in which fixtures were set up, if that is known.
@@ -55,6 +57,13 @@ pub(super) struct Stand {
     pub(super) ordered_from: u64,
     /// Position of the rest of a group that it has left during its head start, and that need not wait for earlier tests.
     pub(super) returns_to: Option<u64>,
+}
+
+impl Stand {
+    /// Returns true if the runner could go on to this test without another setup of its group.
+    pub(super) fn is_set_up_for(&self, place: u64, start: &Start) -> bool {
+        self.has_fixtures && self.group == start.group && self.at.is_some_and(|at| at < place)
+    }
 }
 
 /// Known facts about the duration of tests.
