@@ -176,6 +176,28 @@ fn setup_in_the_middle_of_a_group_counts() {
     assert!(recalled(810, 790), "each test has that setup");
 }
 
+/// Returns true if tests move from a worker that has 10 waiting ones of 200 ms. Only an earlier worker has told its setup.
+fn moves_after_setup_elsewhere(setup_ms: u64, slots: u32) -> bool {
+    let (mut world, mut recalls) = (suite(1, 24), Recalls::default());
+    let [first, holder] = [("w1", 1), ("w2", slots)].map(|(name, slots)| worker(&mut world, name, slots));
+    let lease = |index| Grant { task: Some(TaskRef::at(1, index)), session: if index < 13 { first } else { holder } };
+    world.apply(Kind::GrantLeases(GrantLeases { grants: (0..24).map(lease).collect() })).expect("granted");
+    recalls.set_up(&world.state, first, Setup { token: world.lease(5).token, wall_us: setup_ms * 1_000 }, 0);
+    (0..13).for_each(|index| pass(&mut world, index, if index == 5 { 200 + setup_ms } else { 200 }));
+    (13..13 + slots).for_each(|index| recalls.started(holder, world.lease(index).token));
+    recalls.next(&world.state, &BTreeMap::from([(first, 2)])).is_some()
+}
+
+#[test]
+fn setup_of_another_worker_counts() {
+    assert_eq!([800, 2_000].map(|setup_ms| moves_after_setup_elsewhere(setup_ms, 1)), [true, false]);
+}
+
+#[test]
+fn tests_stay_if_several_slots_end_them_before_a_setup() {
+    assert_eq!([300, 800].map(|setup_ms| moves_after_setup_elsewhere(setup_ms, 4)), [true, false]);
+}
+
 #[test]
 fn group_that_has_not_begun_moves_whole() {
     assert_eq!(recalled(2, &[]), all(10..20));

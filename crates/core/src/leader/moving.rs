@@ -30,14 +30,15 @@ pub(super) struct Measured {
     pub(super) running_us: u64,
 }
 
-/// Returns the move that probably saves time. A session holds the tasks `held` of `group`. `has_started`: one of them is
-/// known to run.
+/// Returns the move that probably saves time. A session holds the tasks `held` of `group`, and has `slots` for them.
+/// `has_started`: one of them is known to run.
 pub(super) fn of(
     run: &Run,
     group: u32,
     held: &BTreeSet<u32>,
+    slots: u32,
     has_started: bool,
-    measured: Option<&Measured>,
+    measured: Option<Measured>,
 ) -> Option<Move> {
     let (first, last) = (held.first()?, held.last()?);
     let last = first.saturating_add(MOVING_NEIGHBOURS_MAX).min(*last);
@@ -58,7 +59,8 @@ pub(super) fn of(
     let latest_us = taken.last().copied().or(shortest_us).unwrap_or(running_us);
     let waiting = held.iter().skip(1).filter_map(|index| run.task(*index));
     let work_us: u64 = waiting.map(|task| known_us(task).unwrap_or(latest_us)).sum();
-    (setup_us <= MOVING_SETUP_CHEAP_US.max(work_us.saturating_add(running_us) / 2)).then_some(Move::Part)
+    let share_us = work_us.saturating_add(running_us) / (u64::from(slots) + 1);
+    (setup_us <= MOVING_SETUP_CHEAP_US.max(share_us)).then_some(Move::Part)
 }
 
 /// Returns the duration of a task that has run to its end.

@@ -51,8 +51,8 @@ pub struct Recalls {
     known: BTreeMap<(u64, u64), Known>,
     /// Sessions and tokens of the started leases that wait for a check.
     doubtful: BTreeSet<(u64, u64)>,
-    /// The last setup of each group that a session holds.
-    setups: BTreeMap<(u64, GroupKey), Measured>,
+    /// The last setup of each leased group, in each session.
+    setups: BTreeMap<(GroupKey, u64), Measured>,
     /// Leases with tokens below these were granted before the last tick, and before the tick before it.
     granted_before: [u64; 2],
 }
@@ -74,7 +74,7 @@ impl Recalls {
         if let Some((TaskRef { run, index }, task)) = at.and_then(|at| Some((at, state.task(at)?))) {
             let Setup { token, wall_us: setup_us } = setup;
             let measured = Measured { token, index, setup_us, heard_ms: now_ms, running_us: 0 };
-            self.setups.insert((session, (run, task.group())), measured);
+            self.setups.insert(((run, task.group()), session), measured);
         }
     }
 
@@ -124,11 +124,11 @@ impl Recalls {
             |(session, token): &(u64, u64)| state.session(*session).is_some_and(|session| session.holds(*token));
         self.known.retain(|lease, _| is_held(lease));
         self.doubtful.retain(is_held);
-        self.setups.retain(|(session, group), measured| {
+        self.setups.retain(|(group, session), measured| {
             if !is_held(&(*session, measured.token)) {
                 measured.running_us = 0;
             }
-            state.session(*session).is_some_and(|session| session.groups.contains_key(group))
+            state.index.groups.holders(*group).next().is_some()
         });
     }
 
@@ -182,12 +182,20 @@ impl Recalls {
             started.filter_map(|(_, at)| Some((at.run, state.task(at)?.group()))).collect();
         // Otherwise a slot of the session is about to begin the group.
         let has_spare = !session.has_no_spare_work();
+        let slots = session.slots().saturating_sub(session.groups.len() as u32) + 1;
         let movable = |(key, held): (&GroupKey, &BTreeSet<u32>)| {
             let run = state.run(key.0).filter(|run| has_stretches(run, key.1))?;
-            let how = moving::of(run, key.1, held, started.contains(key), self.setups.get(&(session.id(), *key)))?;
+            let how = moving::of(run, key.1, held, slots, started.contains(key), self.setup_of(*key, session.id()))?;
             (how == Move::Part || has_spare).then_some((*key, how))
         };
         session.groups.iter().filter_map(movable).collect()
+    }
+
+    /// Returns the session's setup of a group. While it has none, that of another session tells what it will take.
+    fn setup_of(&self, group: GroupKey, session: u64) -> Option<Measured> {
+        let other = || self.setups.range((group, 0)..=(group, u64::MAX)).next();
+        let other = || other().map(|(_, measured)| Measured { running_us: 0, ..*measured });
+        self.setups.get(&(group, session)).copied().or_else(other)
     }
 
     /// Returns the leases that wait in a session, first granted first. They wait behind as many leases as the session's
