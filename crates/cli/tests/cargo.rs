@@ -182,7 +182,12 @@ fn selection_matches_cargo_test() {
 fn build_error_prevents_all_tests() {
     let project = Project::new("workspace");
     project.sandbox.write("alpha/src/lib.rs", "pub fn add( {}\n");
-    project.run(&[]).exits(5).says("error").says("alpha/src/lib.rs:1").says("could not build the tests");
+    project.sandbox.write("junit.xml", "old");
+    project.sandbox.write("events.ndjson", "old");
+    let done = project.run(&["--junit=junit.xml"]).exits(5);
+    done.says("error").says("alpha/src/lib.rs:1").says("could not build the tests");
+    assert!(project.sandbox.read("junit.xml").contains("<error message=\"cargo test could not build the tests"));
+    assert_eq!(project.sandbox.read("events.ndjson"), "");
 }
 
 #[test]

@@ -87,3 +87,20 @@ fn collection_error_is_a_junit_error() {
     assert_eq!(suite.junit("ours.xml"), suite.junit("theirs.xml"));
     assert!(suite.sandbox.read("ours.xml").contains("no_such_module"));
 }
+
+#[test]
+fn suite_that_cannot_begin_replaces_the_old_file() {
+    let hook = "import pytest\ndef pytest_collection_modifyitems(): ";
+    for (conftest, code, errors) in [
+        ("import no_database".to_owned(), 5, 1),
+        (format!("{hook}raise KeyError('no_database')"), 5, 1),
+        (format!("{hook}pytest.exit('no_database', 0)"), 0, 0),
+    ] {
+        let files = [("test_a.py", "def test_a(): pass\n"), ("conftest.py", &conftest), ("junit.xml", "old")];
+        let Some(suite) = Suite::new(&files) else { return };
+        suite.muster(&["--junit=junit.xml"]).exits(code);
+        let text = suite.sandbox.read("junit.xml");
+        assert!(text.contains(&format!("errors=\"{errors}\"")), "{conftest}: {text}");
+        assert_eq!(text.contains("no_database"), errors > 0, "{text}");
+    }
+}

@@ -8,9 +8,10 @@ use muster_proto::v1::{OpenRun, RunOptions, RunSummary, TaskSpec};
 
 use super::Context;
 use super::follow::{Follow, PendingSession};
+use super::reporting::Reporting;
 use crate::args::needs::Need;
 use crate::args::run::{Hosting, ReportArgs};
-use crate::exit_code::Failure;
+use crate::exit_code::{Failure, USAGE};
 use crate::host::files::HostFile;
 use crate::host::private_env;
 use crate::out;
@@ -137,6 +138,19 @@ impl<'a> Draft<'a> {
             private_env::conceal(&mut self.open.options.get_or_insert_default().env, &self.private);
         }
         Ok(())
+    }
+
+    /// Writes the reports of a run that cannot begin. Otherwise CI would publish those of an earlier run.
+    pub(super) fn report_failure(&mut self, failure: &Failure) {
+        let (context, framework) = (self.context, self.options().framework.clone());
+        match &mut self.follow {
+            _ if failure.code == USAGE => {}
+            Some(follow) => follow.reporting.cannot_begin(context, &framework, failure),
+            None => match Reporting::create(context, self.reports, &self.open.run_id, true) {
+                Ok(mut reporting) => reporting.cannot_begin(context, &framework, failure),
+                Err(unwritable) => out::complain(&unwritable.message),
+            },
+        }
     }
 
     /// Shuts down cleanly without a run.

@@ -35,6 +35,9 @@ enum Prepared<'a> {
 pub(super) async fn launch(mut draft: Draft<'_>, source: Source, rules: TestRules) -> CommandResult {
     let (context, reports) = (draft.context, draft.reports);
     let prepared = Box::pin(prepare(&mut draft, source, rules)).await;
+    if let Err(failure) = &prepared {
+        draft.report_failure(failure);
+    }
     Box::pin(draft.leave()).await;
     match prepared? {
         Prepared::Show(run) => ended::show_ended(context, reports, Reader::open(&context.place).await?, &run).await,

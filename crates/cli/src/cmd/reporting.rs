@@ -17,7 +17,7 @@ use super::outputs::{self, is_framework};
 use super::programs::Invocation;
 use super::{Context, go_json};
 use crate::args::run::ReportArgs;
-use crate::exit_code::{COLLECT, FAILED, Failure, INCOMPLETE, OK};
+use crate::exit_code::{COLLECT, FAILED, Failure, INCOMPLETE, NOTHING_SELECTED, OK};
 use crate::host::Reader;
 use crate::limits::{JUNIT_OUTPUT_BYTES_MAX, OUTPUTS_AT_ONCE_MAX};
 use crate::out;
@@ -101,9 +101,21 @@ impl Reporting {
     /// Writes the JUnit file for a suite without any test runs. As in pytest, it lists modules that were skipped or
     /// could not be loaded.
     pub(crate) fn nothing_run(&mut self, context: &Context, listing: &Listing) {
-        let Some((mut junit, path)) = self.junit.take() else { return };
-        junit.add_not_loaded(listing);
-        let options = RunOptions { framework: Framework::Pytest.name().to_owned(), ..Default::default() };
+        self.junit.iter_mut().for_each(|(junit, _)| junit.add_not_loaded(listing));
+        self.finish_without_run(context, Framework::Pytest.name());
+    }
+
+    /// Writes the JUnit file for a run that cannot begin, unless it has been written.
+    pub(super) fn cannot_begin(&mut self, context: &Context, framework: &str, failure: &Failure) {
+        if let Some((junit, _)) = self.junit.as_mut().filter(|_| !matches!(failure.code, OK | NOTHING_SELECTED)) {
+            junit.add_start_error(&failure.message);
+        }
+        self.finish_without_run(context, framework);
+    }
+
+    fn finish_without_run(&mut self, context: &Context, framework: &str) {
+        let Some((junit, path)) = self.junit.take() else { return };
+        let options = RunOptions { framework: framework.to_owned(), ..Default::default() };
         let (run_id, project) = (self.run_id.clone(), context.place.project.clone());
         let mut run = RunSummary { run_id, project, options: Some(options), ..Default::default() };
         run.set_verdict(Verdict::Incomplete);

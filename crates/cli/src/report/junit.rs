@@ -91,6 +91,11 @@ impl Junit {
         self.cases.extend(listing.problems.iter().map(|problem| pytest::not_loaded(problem, &self.style)));
     }
 
+    /// Adds an error for a run that could not begin.
+    pub(crate) fn add_start_error(&mut self, why: &str) {
+        self.cases.push(case::start_error(why));
+    }
+
     /// Adds an error for a teardown that belongs to no test. `printed` is what pytest printed at its end.
     pub(crate) fn add_late_teardown(&mut self, printed: &[u8]) {
         self.cases.push(pytest::late_teardown(printed, &self.style));

@@ -18,6 +18,14 @@ pub(super) fn test_case(row: &TaskRow) -> TestCase {
     case
 }
 
+/// Returns the `testcase` for a run that could not begin.
+pub(super) fn start_error(why: &str) -> TestCase {
+    let text = names::xml(&console::strip_ansi_codes(why));
+    let status = Status::new(Kind::Error, text.lines().next().unwrap_or_default());
+    let case = TestCase::new("start", Status { text, ..status });
+    TestCase { classname: Some("muster".to_owned()), time: Some(Duration::ZERO), ..case }
+}
+
 /// Adds the framework's details of a test: its location, and the properties that the test recorded.
 pub(super) fn add_detail(case: &mut TestCase, report: &AttemptReport) {
     let Some(detail) = &report.detail else { return };
