@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::support::Sandbox;
 use crate::support::suite::Suite;
 
 const TESTS: &str = "\
@@ -103,4 +104,14 @@ fn suite_that_cannot_begin_replaces_the_old_file() {
         assert!(text.contains(&format!("errors=\"{errors}\"")), "{conftest}: {text}");
         assert_eq!(text.contains("no_database"), errors > 0, "{text}");
     }
+}
+
+#[test]
+fn only_a_usage_error_keeps_the_old_file() {
+    let sandbox = Sandbox::new();
+    sandbox.write("junit.xml", "old");
+    sandbox.run("run --junit=junit.xml --framework command").exits(2);
+    assert_eq!(sandbox.read("junit.xml"), "old");
+    sandbox.run("run --junit=junit.xml").exits(4);
+    assert!(sandbox.read("junit.xml").contains("tests=\"0\""));
 }

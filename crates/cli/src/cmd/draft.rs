@@ -11,7 +11,7 @@ use super::follow::{Follow, PendingSession};
 use super::reporting::Reporting;
 use crate::args::needs::Need;
 use crate::args::run::{Hosting, ReportArgs};
-use crate::exit_code::{Failure, USAGE};
+use crate::exit_code::Failure;
 use crate::host::files::HostFile;
 use crate::host::private_env;
 use crate::out;
@@ -140,16 +140,12 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// Writes the reports of a run that cannot begin. Otherwise CI would publish those of an earlier run.
+    /// Writes the reports of a run that cannot begin.
     pub(super) fn report_failure(&mut self, failure: &Failure) {
         let (context, framework) = (self.context, self.options().framework.clone());
         match &mut self.follow {
-            _ if failure.code == USAGE => {}
             Some(follow) => follow.reporting.cannot_begin(context, &framework, failure),
-            None => match Reporting::create(context, self.reports, &self.open.run_id, true) {
-                Ok(mut reporting) => reporting.cannot_begin(context, &framework, failure),
-                Err(unwritable) => out::complain(&unwritable.message),
-            },
+            None => Reporting::of_failure(context, self.reports, &self.open.run_id, &framework, failure),
         }
     }
 

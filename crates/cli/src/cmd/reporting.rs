@@ -17,7 +17,7 @@ use super::outputs::{self, is_framework};
 use super::programs::Invocation;
 use super::{Context, go_json};
 use crate::args::run::ReportArgs;
-use crate::exit_code::{COLLECT, FAILED, Failure, INCOMPLETE, NOTHING_SELECTED, OK};
+use crate::exit_code::{COLLECT, FAILED, Failure, INCOMPLETE, NOTHING_SELECTED, OK, USAGE};
 use crate::host::Reader;
 use crate::limits::{JUNIT_OUTPUT_BYTES_MAX, OUTPUTS_AT_ONCE_MAX};
 use crate::out;
@@ -105,12 +105,24 @@ impl Reporting {
         self.finish_without_run(context, Framework::Pytest.name());
     }
 
-    /// Writes the JUnit file for a run that cannot begin, unless it has been written.
+    /// Writes the JUnit file for a run that cannot begin. Otherwise CI would publish that of an earlier run.
     pub(super) fn cannot_begin(&mut self, context: &Context, framework: &str, failure: &Failure) {
+        if failure.code == USAGE {
+            return;
+        }
         if let Some((junit, _)) = self.junit.as_mut().filter(|_| !matches!(failure.code, OK | NOTHING_SELECTED)) {
             junit.add_start_error(&failure.message);
         }
         self.finish_without_run(context, framework);
+    }
+
+    /// Same as [`Self::cannot_begin`] if the reports have not been created.
+    pub(super) fn of_failure(context: &Context, args: &ReportArgs, run_id: &str, framework: &str, failure: &Failure) {
+        match (failure.code != USAGE).then(|| Self::create(context, args, run_id, true)) {
+            Some(Ok(mut reporting)) => reporting.cannot_begin(context, framework, failure),
+            Some(Err(unwritable)) => out::complain(&unwritable.message),
+            None => {}
+        }
     }
 
     fn finish_without_run(&mut self, context: &Context, framework: &str) {

@@ -6,6 +6,7 @@ use muster_proto::v1::{OpenRun, RunOptions};
 use super::draft::{Draft, Goal};
 use super::framework::{self, Chosen};
 use super::launch::{Source, launch};
+use super::reporting::Reporting;
 use super::submit::{client_name, new_run_id};
 use super::{Context, ended, programs, pytest, resume, selection, test_rules};
 use crate::args::RunArgs;
@@ -33,7 +34,9 @@ pub(crate) async fn run(context: &Context, mut args: RunArgs) -> CommandResult {
             "--fetch is for tests of a framework: let commands write to --workspace shared:PATH",
         ));
     }
-    let (source, options) = source(context, &mut args, commands)?;
+    let run_id = args.run_id.clone().unwrap_or_else(new_run_id);
+    let (source, options) = source(context, &mut args, commands)
+        .inspect_err(|failure| Reporting::of_failure(context, &args.reports, &run_id, "muster", failure))?;
     let existing = match resume::find(context, args.run_id.as_deref()).await? {
         // Loading a suite executes its code, which is too much for showing a result.
         Some((reader, run)) if resume::is_over(&run) && matches!(source, Source::Pytest(_)) => {
@@ -43,7 +46,6 @@ pub(crate) async fn run(context: &Context, mut args: RunArgs) -> CommandResult {
         found => found.map(|(_, run)| Box::new(run)),
     };
     let goal = Goal::Run { needs: args.policy.all_needs(), named: args.run_id.is_some(), existing };
-    let run_id = args.run_id.clone().unwrap_or_else(new_run_id);
     let open =
         OpenRun { run_id, client: client_name(), project: context.place.project.clone(), options: Some(options) };
     Box::pin(launch(Draft::new(context, &args.hosting, &args.reports, open, plan, goal), source, rules)).await
