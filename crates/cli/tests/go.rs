@@ -161,7 +161,12 @@ fn separate_processes_keep_output() {
 fn broken_package_stops_no_other() {
     let Some(module) = Module::new("broken") else { return };
     module.check(&[]);
-    module.muster(&["attach", "last"]).exits(3).says("1 selected = 1 passed").says("INCOMPLETE: not all");
+    module
+        .muster(&["attach", "last", "--junit=r.xml"])
+        .exits(3)
+        .says("1 selected = 1 passed")
+        .says("INCOMPLETE: not all");
+    assert!(module.sandbox.read("r.xml").contains("tests=\"2\" skipped=\"0\" failures=\"0\" errors=\"1\""));
     let again = module.muster(&["rerun", "last"]).exits(5).says("could not build").does_not_say("selected");
     again.says("did not list all its tests");
 }

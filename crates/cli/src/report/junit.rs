@@ -18,7 +18,7 @@ use model::{Kind, TestCase};
 use muster_frameworks::Framework;
 use muster_frameworks::pytest::listing::Listing;
 use muster_frameworks::pytest::names;
-use muster_proto::v1::{RunSummary, TaskRow};
+use muster_proto::v1::{CancelReason, RunSummary, TaskRow};
 pub(crate) use style::Style;
 
 use super::file::ReportFile;
@@ -93,7 +93,7 @@ impl Junit {
 
     /// Adds an error for a run that could not begin.
     pub(crate) fn add_start_error(&mut self, why: &str) {
-        self.cases.push(case::start_error(why));
+        self.cases.push(case::run_error("start", why));
     }
 
     /// Adds an error for a teardown that belongs to no test. `printed` is what pytest printed at its end.
@@ -106,7 +106,14 @@ impl Junit {
     /// # Errors
     /// Fails if the file cannot be written. An older file then remains unchanged.
     pub(crate) fn finish(self, run: &RunSummary) -> io::Result<()> {
-        let Self { file, name, mut properties, cases, .. } = self;
+        let Self { file, name, mut properties, mut cases, .. } = self;
+        if run.partial && run.cancel_reason() == CancelReason::Unspecified {
+            // Readers of the file ignore the verdict, and would show a green run.
+            cases.push(case::run_error(
+                "incomplete",
+                "some tests could not be built or listed: see the output of muster run",
+            ));
+        }
         let own = [("run", run.run_id.as_str()), ("project", &run.project), ("verdict", run.verdict().word())];
         properties.extend(own.map(|(name, value)| (format!("muster.{name}"), value.to_owned())));
         let framework = run.options.as_ref().map_or("muster", |options| options.framework.as_str());

@@ -18,11 +18,11 @@ pub(super) fn test_case(row: &TaskRow) -> TestCase {
     case
 }
 
-/// Returns the `testcase` for a run that could not begin.
-pub(super) fn start_error(why: &str) -> TestCase {
+/// Returns the `testcase` for an error that belongs to no test.
+pub(super) fn run_error(name: &str, why: &str) -> TestCase {
     let text = names::xml(&console::strip_ansi_codes(why));
     let status = Status::new(Kind::Error, text.lines().next().unwrap_or_default());
-    let case = TestCase::new("start", Status { text, ..status });
+    let case = TestCase::new(name, Status { text, ..status });
     TestCase { classname: Some("muster".to_owned()), time: Some(Duration::ZERO), ..case }
 }
 
