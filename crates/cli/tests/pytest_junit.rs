@@ -114,4 +114,7 @@ fn only_a_usage_error_keeps_the_old_file() {
     assert_eq!(sandbox.read("junit.xml"), "old");
     sandbox.run("run --junit=junit.xml").exits(4);
     assert!(sandbox.read("junit.xml").contains("tests=\"0\""));
+    sandbox.write("commands", "true");
+    sandbox.run("run --junit=junit.xml --cmds commands --run-id r --cluster 127.0.0.1:1").exits(6);
+    assert!(sandbox.read("junit.xml").contains("errors=\"1\""));
 }

@@ -34,10 +34,10 @@ pub(crate) async fn run(context: &Context, mut args: RunArgs) -> CommandResult {
             "--fetch is for tests of a framework: let commands write to --workspace shared:PATH",
         ));
     }
-    let run_id = args.run_id.clone().unwrap_or_else(new_run_id);
-    let (source, options) = source(context, &mut args, commands)
-        .inspect_err(|failure| Reporting::of_failure(context, &args.reports, &run_id, "muster", failure))?;
-    let existing = match resume::find(context, args.run_id.as_deref()).await? {
+    let (run_id, source) = (args.run_id.clone().unwrap_or_else(new_run_id), source(context, &mut args, commands));
+    let report = |failure: &Failure| Reporting::of_failure(context, &args.reports, &run_id, "muster", failure);
+    let (source, options) = source.inspect_err(report)?;
+    let existing = match resume::find(context, args.run_id.as_deref()).await.inspect_err(report)? {
         // Loading a suite executes its code, which is too much for showing a result.
         Some((reader, run)) if resume::is_over(&run) && matches!(source, Source::Pytest(_)) => {
             resume::refuse_other_options(&run, &options)?;
