@@ -194,7 +194,7 @@ fn setup_of_another_worker_counts() {
 }
 
 #[test]
-fn tests_stay_if_several_slots_end_them_before_a_setup() {
+fn several_slots_keep_their_last_tests() {
     assert_eq!([300, 800].map(|setup_ms| moves_after_setup_elsewhere(setup_ms, 4)), [true, false]);
 }
 
