@@ -11,7 +11,7 @@ fi
     pytest-randomly pytest-timeout pytest-rerunfailures pytest-asyncio hypothesis pytest-reportlog pytest-json-report \
     pytest-dependency pyfakefs allure-pytest teamcity-messages pytest-github-actions-annotate-failures pytest-retry pytest-split \
     pytest-benchmark twisted numpy numexpr pyarrow polars threadpoolctl redis pyserial pytest-playwright selenium grpcio duckdb \
-    flask fastapi httpx
+    flask fastapi httpx pytest-reportportal pytest-doctestplus
 # Each test names the plugins that it is about.
 export PYTEST_DISABLE_PLUGIN_AUTOLOAD=1
 exec "$venv/bin/python" -m pytest -q -p no:cacheprovider -p xdist -n 2 --dist loadfile crates/frameworks/python/tests

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from muster_pytest import forking, limits
+from muster_pytest import forking, limits, opened
 
 if TYPE_CHECKING:
     from pluggy import HookImpl
@@ -161,6 +161,7 @@ def refusal(session: pytest.Session, worker_input: Callable[[], dict[str, object
     pid = forking.fork()
     if pid == 0:
         try:
+            opened.cut_off(writing)
             vars(session.config).update(workerinput=worker_input(), workeroutput={})
             os.write(writing, configure(session).encode("utf-8", "replace")[: limits.MESSAGE_CHARS_MAX])
         finally:

@@ -1,4 +1,4 @@
-"""Keeps attempts that do not count out of files which are written while tests run: Allure's, pytest's log, the suite's own."""
+"""Keeps attempts that do not count out of what is recorded while tests run: by Allure, pytest's log, services, the suite."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import sys
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import recorders
+from muster_pytest import recorders, services
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
@@ -59,13 +59,18 @@ def pass_on(*_arguments: object) -> Generator[None, object, object]:
     return (yield)
 
 
+def ignore(*_arguments: object) -> None:
+    pass
+
+
 class Records:
     def __init__(self, config: pytest.Config) -> None:
         self.config = config
 
     @cached_property
     def hooks(self) -> list[HookImpl]:
-        return list(filter(recorders.records_new_reports, self.config.hook.pytest_runtest_makereport.get_hookimpls()))
+        own = filter(recorders.records_new_reports, self.config.hook.pytest_runtest_makereport.get_hookimpls())
+        return [*own, *services.hooks(self.config)]
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
@@ -77,5 +82,5 @@ class Records:
                     stack.callback(handler.removeFilter, refuse)
                 for hook in self.hooks:
                     stack.callback(setattr, hook, "function", hook.function)
-                    hook.function = pass_on  # type: ignore[misc]
+                    hook.function = pass_on if hook.hookwrapper or getattr(hook, "wrapper", False) else ignore  # type: ignore[misc]
             yield

@@ -4,44 +4,19 @@ import faulthandler
 import os
 import signal
 import sys
-from types import SimpleNamespace
 from typing import Any
 
 from muster_pytest import anew, capture, ci_lines, environment, exits, junit, measure, opened, processes, recorders, terminal, unaware, wire
+from muster_pytest.nodes import Lacking, Node, specs
 
 _getsignal = signal.getsignal
-
-
-class Node:
-    """What plugins are shown of a worker when they fill `workerinput`, as pytest-xdist does."""
-
-    class Gateway:
-        def __init__(self, name):
-            self.id = name
-
-    class Manager:
-        roots = ()
-
-    def __init__(self, config, workerinput):
-        self.config = config
-        self.workerinput = workerinput
-        self.gateway = self.Gateway(workerinput["workerid"])
-        self.nodemanager = self.Manager()
-        self.workerinfo = {
-            "id": self.gateway.id,
-            "version": sys.version,
-            "version_info": tuple(sys.version_info),
-            "sysplatform": sys.platform,
-            "platform": sys.platform,
-            "executable": sys.executable,
-            "cwd": str(config.invocation_params.dir),
-        }
-
 
 # Made for workers to be, by their names: each becomes that of the first runner that has left something.
 nodes = {}
 # The `workerinput` of the latest process of each slot.
 last_inputs: dict[int, dict[str, object]] = {}
+# That of the first process until it is forked, by its slot and the number of slots.
+first_inputs: dict[tuple[int, int], dict[str, object]] = {}
 
 
 def node_of(config, workerinput):
@@ -86,9 +61,8 @@ def announcers(config: Any) -> list[Any]:
 
 def announce_workers(config: Any, context: environment.Context) -> None:
     """In the template, before there are runners."""
-    specs = [SimpleNamespace(id=f"gw{slot}", popen=True, chdir=None, env={}) for slot in range(context.slots)]
     for implementation in announcers(config):
-        call_as_controller(implementation, context.slots, config=config, specs=specs)
+        call_as_controller(implementation, context.slots, config=config, specs=specs(context.slots))
 
 
 def identity(config, context):
@@ -105,6 +79,8 @@ def identity(config, context):
 def worker_input(config, context, on_trial=False):
     """The identity, and what plugins add to it. In the template, for a worker to be."""
     context.children = [pid for pid in opened.children() if pid != context.helper]
+    if prepared := first_inputs.pop((context.slot, context.slots), None):
+        return prepared
     node = Node(config, identity(config, context))
     seed = getattr(config.option, "randomly_seed", None)
     if isinstance(seed, int):
@@ -115,10 +91,10 @@ def worker_input(config, context, on_trial=False):
             continue
         try:
             call_as_controller(implementation, context.slots, config=config, node=node)
-        except (KeyError, AttributeError):
-            # It was not configured as that of a controller with workers, and has nothing to say.
-            continue
         except Exception as failure:
+            if isinstance(failure, (KeyError, AttributeError)) and not isinstance(failure, Lacking):
+                # It was not configured as that of a controller with workers, and has nothing to say.
+                continue
             if context.slot not in last_inputs:
                 raise
             # pytest-xdist never uses a name twice, so a hook may fail to make the same database again.

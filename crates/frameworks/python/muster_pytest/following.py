@@ -114,6 +114,6 @@ class Following:
                 return lambda *_, **__: () if name.startswith(("iter", "list")) else None
             return "" if name in ("nodeid", "name") else None
         if decision is ANY:
-            # Asked before the test was over: it is not known, and is taken to be of the same kind.
+            # A plugin may run the test again: the next one is not known, and is taken to be of the same kind.
             return getattr(self._item, name)
         return getattr(decision, name)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from muster_pytest import child, journal, limits
 from muster_pytest.inputs import KEY, Input
+from muster_pytest.nodes import Lacking
 
 if TYPE_CHECKING:
     import pytest
@@ -22,6 +23,21 @@ if TYPE_CHECKING:
 
 # What a runner needs before it loads the suite, and afterwards.
 WORKERS, TESTS = "handover", "handover-tests"
+
+
+def prepare_workers(config: pytest.Config, context: Context, forks: bool, has_asked: bool) -> bool:
+    """False if a hook fails that plain pytest would not call. With `-n`, the user `has_asked` for workers."""
+    try:
+        if not forks:
+            leave_workers(config, context)
+        elif any(child.own_implementations(config, "pytest_configure_node")):
+            child.first_inputs[context.slot, context.slots] = child.worker_input(config, context)
+    except Exception as failure:
+        if has_asked and not isinstance(failure, Lacking):
+            raise
+        print(f"muster: tests stayed in one process, because pytest_configure_node failed: {failure!r}", flush=True)
+        return False
+    return True
 
 
 def leave_workers(config: pytest.Config, context: Context) -> None:

@@ -118,6 +118,15 @@ def descriptors() -> list[int]:
         return []
 
 
+def cut_off(spared: int) -> None:
+    """In a forked process: what it does to inherited connections, pipes and event loops must not reach its parent."""
+    null = os.open(os.devnull, os.O_RDWR)
+    for descriptor in set(descriptors()) - {0, 1, 2, spared}:
+        known = identity(descriptor)
+        if known is not None and stat.S_IFMT(known[2]) not in (stat.S_IFREG, stat.S_IFDIR, stat.S_IFCHR):
+            os.dup2(null, descriptor)
+
+
 def identity(descriptor: int) -> tuple[int, int, int] | None:
     """Device, inode and kind of what is open; None if it is not."""
     try:

@@ -11,7 +11,7 @@ import pytest
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
 from muster_pytest import artifacts, bottlenecks, clients, contacts, early, guards, junit, rewriting, scheduler, skips, snapshots, timing
-from muster_pytest import usage
+from muster_pytest import services, usage
 from muster_pytest.ahead import Helpers
 from muster_pytest.data_programs import DataPrograms
 from muster_pytest.drivers import Drivers
@@ -166,6 +166,10 @@ class Plugin:
         self.listing.note_lines((yield).get_result())
 
     # Collection.
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_collection(self, session: pytest.Session) -> None:
+        services.before_collection(session.config, self.context)
 
     def pytest_collectstart(self, collector: pytest.Collector) -> None:
         """Starts the runners as soon as it is known that they will not be forked."""
@@ -361,21 +365,21 @@ class Plugin:
         child.announce_workers(session.config, self.context)
 
     def become_template(self, session, why, looped):
+        whole = self.whole
         if self.has_spawned:
             session.config.option.dist = "no" if self.whole else "load"
         elif self.whole:
             old_folders.take_turns()
         else:
             self.become_controller(session)
-            if why:
-                handover.leave_workers(session.config, self.context)
+            whole = not handover.prepare_workers(session.config, self.context, not why, bool(self.wishes.processes))
         if why:
             handover.leave_tests(session.config, self.context, [*self.listing.tests])
         if not forking.wants_head_start(self.wishes.processes, self.context, len(self.listing.tests)):
             self.context.head_start_ms = 0
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
         self.template.finished = self.loops.reports if looped else None
-        runner = self.template.serve(why, self.whole, self.watch.opened, self.finalizers)
+        runner = self.template.serve(why, whole, self.watch.opened, self.finalizers)
         if runner is None and self.context.only_worker and not self.context.independent:
             times = [record["times"] for record in self.template.found if "times" in record]
             bottlenecks.tell(times, self.context.slots, self.listing.can_divide)

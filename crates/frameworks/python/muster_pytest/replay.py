@@ -21,6 +21,7 @@ from muster_pytest import (
     editable,
     garbage,
     journal,
+    nodes,
     processes,
     reordered,
     unpickling,
@@ -82,6 +83,7 @@ class Replay:
     def run(self, found: list[Record], died: list[str], tests: dict[str, pytest.Item]) -> None:
         """`tests` by name. A test counts once: of several attempts the last one is told."""
         self.found = found
+        self.begin_workers([test.nodeid for test in tests.values() if isinstance(test, pytest.Item)])
         last = {record["test"]: record["at"] for record in found if "test" in record}
         for name in died:
             if name not in last and hasattr(tests.get(name), "location"):
@@ -95,6 +97,16 @@ class Replay:
         if any("full" in record for record in found):
             warnings.warn_explicit("muster: not all reports were kept for this summary", UserWarning, __file__, 0)
 
+    def begin_workers(self, ids: list[str]) -> None:
+        """Only those that will also end: some hooks expect an end for each beginning."""
+        for node in (record["node"] for record in self.found if "worker" in record):
+            for name in ("pytest_testnodeready", "pytest_xdist_node_collection_finished"):
+                for implementation in child.own_implementations(self.config, name):
+                    try:
+                        child.call(implementation, node=node, ids=ids)
+                    except Exception as failure:  # noqa: BLE001 - it may need pytest-xdist itself, and all tests have run.
+                        print(f"muster: ignored an error of {name} for {node.gateway.id}: {failure!r}")
+
     def end_workers(self) -> None:
         """Every worker has left what it had to say, or died."""
         processes.tell([name for record in self.found for name in record.get("left", ())])
@@ -107,7 +119,7 @@ class Replay:
         databases.tell({record["shared_database"] for record in self.found if "shared_database" in record})
         unrestored.tell([record["unrestored"] for record in self.found if "unrestored" in record])
         editable.tell(name for record in self.found for name in record.get("lacking", ()))
-        ended: dict[int, tuple[child.Node, str | None]] = {}
+        ended: dict[int, tuple[nodes.Node, str | None]] = {}
         for record in self.found:
             if "worker" in record:
                 ended[id(record["node"])] = (record["node"], "the process ended before its time")

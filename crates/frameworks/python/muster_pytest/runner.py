@@ -406,10 +406,11 @@ class Runner:
         if self.decision is not None and not (must_know and self.decision is ANY):
             return self.decision
         if not (self.given or self.drained or self.stopping):
-            if not self.ending or self.undecided:
+            if self.undecided:
                 return ANY
             self.ask()
-            patience = None if must_know or shares_something(self.session, self.item, self.idle) else limits.ANSWER_MS
+            # A plugin that asks before the teardown, as Datadog's does, wants to know where a file ends.
+            patience = None if must_know or not self.ending or shares_something(self.session, self.item, self.idle) else limits.ANSWER_MS
             while not (self.knows_more() or self.guesses):
                 if not self.hear(patience):
                     break

@@ -42,6 +42,7 @@ SHARING = (
     ("fail_on_flaky", "--fail-on-flaky", "looks for reruns of all tests at the end"),
     ("setupshow", "--setup-show", "shows in which order fixtures are made"),
     ("codspeed", "--codspeed", "measures speed, which tests beside it would change"),
+    ("doctest_plus_generate_diff", "--doctest-plus-generate-diff", "gathers the changes of all tests"),
     ("profile", "--profile", "measures one process"),
     ("profile_svg", "--profile-svg", "measures one process"),
 )
@@ -69,6 +70,7 @@ def reason(session: pytest.Session, wants_workers: bool = False) -> str:
         or of_benchmarks(session, wants_workers)
         or of_order(session.items)
         or of_timer()
+        or unaware.needs_xdist(session.config)
         or loops.wrapping(session.config)
         or of_last_test(session.config)
         or ("" if wants_workers else of_failures(session) or snapshots.reason_for_one_process(session) or unaware.reason(session))
@@ -117,6 +119,9 @@ def of_plugins(session: pytest.Session) -> str:
     manager = session.config.pluginmanager
     if manager.hasplugin("TestmonCollect"):
         return "pytest-testmon notes which test used what of the code in one process"
+    qase = getattr(manager.get_plugin("qase-pytest"), "reporter", None)
+    if type(getattr(qase, "reporter", None)).__name__ == "QaseReport":
+        return "each process would empty the directory of Qase's report"
     harvests = manager.hasplugin("harvest") or manager.hasplugin("pytest_harvest.plugin")
     if harvests and any(HARVESTS.intersection(getattr(item, "fixturenames", ())) for item in session.items):
         return "pytest-harvest gives a test the results of all earlier ones"

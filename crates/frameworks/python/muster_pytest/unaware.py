@@ -26,6 +26,7 @@ SUMMING_UP = ("pytest_sessionfinish", "pytest_terminal_summary")
 WORKERS = re.compile(rb"(worker|slave)(in|out)put|xdist|XDIST")
 # `ci_lines` takes care of the last one.
 KNOWN = (*journal.INCURIOUS, "teamcity.")
+ROLE_TESTS = frozenset(("is_xdist_controller", "is_xdist_master", "is_xdist_worker"))
 SWITCHING_OFF = ("--no-", "--disable-")
 
 
@@ -43,6 +44,16 @@ def reason(session: pytest.Session) -> str:
             name = package if gathering.Functions(plugin, end).gathered(session) else ""
         if name:
             return f"{name} sums up what one process has seen. If it works with pytest-xdist, add -- -n auto"
+    return ""
+
+
+def needs_xdist(config: pytest.Config) -> str:
+    """Without pytest-xdist, a plugin may replace its functions by constants. Then each process begins a report of its own."""
+    for _, function in implementations(config, ("pytest_configure", "pytest_sessionstart")):
+        for name in ROLE_TESTS.intersection(function.__code__.co_names):
+            code = getattr(function.__globals__.get(name), "__code__", None)
+            if code is not None and not code.co_names:
+                return f"{package_of(function)} cannot tell workers apart. For a parallel run, install pytest-xdist"
     return ""
 
 

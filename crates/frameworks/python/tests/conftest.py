@@ -24,6 +24,19 @@ def suite(tmp_path):
 
 
 @pytest.fixture
+def installed(suite, monkeypatch):
+    """Writes a module as that of an installed plugin."""
+
+    def write(name, text):
+        folder = suite.folder / "site-packages"
+        folder.mkdir(exist_ok=True)
+        folder.joinpath(f"{name}.py").write_text(text)
+        monkeypatch.setenv("PYTHONPATH", str(folder))
+
+    return write
+
+
+@pytest.fixture
 def keeper(suite):
     with Keeper(suite.folder) as it:
         yield it

@@ -1,6 +1,9 @@
 """Plugins that report while tests run see each test once, also if a check repeats it."""
 
 import json
+import threading
+from collections import Counter
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
@@ -94,3 +97,56 @@ def test_pytest_retry_names_what_it_has_retried(suite, keeper):
     suite(test_a="ANSWERS = [True, False]\ndef test_0(): assert ANSWERS.pop()")
     keeper.run_all("-p", "pytest-retry", "--retries=1")
     assert keeper.finish()[1].count("test_0 passed on attempt 2") == 1
+
+
+def test_a_service_misses_repeated_tests(suite, keeper, installed):
+    installed(
+        "ddtrace",
+        """
+import pytest
+def send(word):
+    with open("sent", "a") as file: print(word, file=file)
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item):
+    yield
+    send(item.name)
+def pytest_runtest_setup(item): send(item.name)
+""",
+    )
+    folder = suite(test_a=TESTS.format(False))
+    run_with_check(keeper, "-p", "ddtrace")
+    assert Counter((folder / "sent").read_text().split()) == {"test_0": 2, "test_1": 4}
+
+
+@pytest.fixture
+def portal(monkeypatch):
+    """Stands for ReportPortal. Its `paths` are those of the requests that have begun something."""
+
+    class Handler(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def answer(self):
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            server.paths += [self.path.rpartition("/")[2]] * (self.command == "POST")
+            self.send_response(200)
+            self.send_header("Content-Length", "11")
+            self.end_headers()
+            self.wfile.write(b'{"id": "7"}')
+
+        do_GET = do_POST = do_PUT = answer
+
+    # Otherwise its client sends statistics to the internet.
+    monkeypatch.setenv("AGENT_NO_ANALYTICS", "1")
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.paths = []
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+def test_reportportal_gets_all_tests_in_one_launch(suite, keeper, portal):
+    pytest.importorskip("pytest_reportportal")
+    suite(test_a="def test_0(): pass\ndef test_1(): pass\ndef test_2(): pass\n")
+    options = [f"--rp-endpoint=http://127.0.0.1:{portal.server_port}", "--rp-project=shop", "--rp-api-key=key", "--rp-launch=tests"]
+    assert keeper.share("-p", "pytest_reportportal.plugin", "--reportportal", *options, env={"MUSTER_SLOTS": "2"}) == (0, "")
+    assert (portal.paths.count("launch"), portal.paths.count("item")) == (1, 3)

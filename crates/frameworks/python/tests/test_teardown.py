@@ -177,3 +177,19 @@ def test_methods_of_a_next_test_that_never_comes_find_nothing(suite, keeper):
     runner.until("want")
     runner.channel.send("drained")
     assert runner.until("result")["outcome"] == "passed"
+
+
+def test_a_hook_that_asks_before_the_test_learns_the_next_one(ran):
+    runner = ran(
+        conftest="""
+        import pytest
+        @pytest.hookimpl(hookwrapper=True)
+        def pytest_runtest_protocol(nextitem):
+            following = nextitem.name if nextitem else "nothing"
+            yield
+            with open("following", "a") as file: print(following, file=file)
+        """,
+        test_a="def test_0(): pass\ndef test_1(): pass\n",
+        test_b="def test_2(): pass\n",
+    )
+    assert (runner.keeper.suite / "following").read_text().split() == ["test_1", "test_2", "nothing"]

@@ -69,3 +69,25 @@ def test_only_the_template_sums_up_the_reporter(reason, suite, keeper, more, lin
     runner.stop()
     keeper.finish()
     assert (suite.folder / "summary").read_text().split() == lines
+
+
+@pytest.mark.parametrize(("body", "is_parallel"), [("True", False), ("not hasattr(session.config, 'workerinput')", True)])
+def test_a_plugin_that_needs_xdist_to_know_its_role(reason, body, is_parallel):
+    plugin = f"def is_xdist_controller(session): return {body}\ndef pytest_sessionstart(session): is_xdist_controller(session)"
+    assert reason(plugin).startswith("acme cannot tell workers apart") != is_parallel
+
+
+@pytest.mark.parametrize(("kind", "is_parallel"), [("QaseReport", False), ("QaseTestOps", True)])
+def test_qase_writes_its_local_report_in_one_process(reason, kind, is_parallel):
+    plugin = f"""
+    class {kind}: pass
+    class Core: reporter = {kind}()
+    class Plugin: reporter = Core()
+    def pytest_configure(config): config.pluginmanager.register(Plugin(), "qase-pytest")
+    """
+    assert ("Qase" in reason(plugin)) != is_parallel
+
+
+def test_doctestplus_gathers_changes_in_one_process(reason):
+    pytest.importorskip("pytest_doctestplus")
+    assert reason("", "-p", "pytest_doctestplus.plugin", "--doctest-plus-generate-diff=diff").startswith("--doctest-plus-generate-diff")

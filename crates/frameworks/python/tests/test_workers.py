@@ -29,19 +29,6 @@ def pytest_unconfigure(config):
 TESTS = "def test_0(): pass\ndef test_1(): assert False\ndef test_2(): pass\n"
 
 
-@pytest.fixture
-def installed(suite, monkeypatch):
-    """Writes a module as that of an installed plugin."""
-
-    def write(name, text):
-        folder = suite.folder / "site-packages"
-        folder.mkdir(exist_ok=True)
-        folder.joinpath(f"{name}.py").write_text(text)
-        monkeypatch.setenv("PYTHONPATH", str(folder))
-
-    return write
-
-
 @pytest.mark.parametrize("thread", ["", "import threading, time\nthreading.Thread(target=time.sleep, args=(60,), daemon=True).start()\n"])
 def test_a_report_of_the_controller_is_whole(suite, keeper, installed, thread):
     installed("reporter", REPORTER)

@@ -1,0 +1,82 @@
+"""What the controller's hooks of pytest-xdist are shown of workers, and what happens if they fail."""
+
+import pytest
+
+TESTS = "def test_0(): pass\ndef test_1(): pass\n"
+THREAD = "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n"
+TWO = {"MUSTER_SLOTS": "2"}
+LOADS = pytest.mark.parametrize("load", ["", THREAD], ids=["forked", "spawned"])
+
+
+@LOADS
+def test_a_node_is_like_that_of_xdist(suite, keeper, load):
+    conftest = """
+def pytest_configure_node(node):
+    spec, manager = node.gateway.spec, node.nodemanager
+    node.workerinput["seen"] = [spec.id, spec.popen, spec.ssh, len(manager.specs), manager.testrunuid, node.shutting_down]
+"""
+    tests = """
+    import pytest
+    @pytest.mark.parametrize("number", range(2))
+    def test_each(number, pytestconfig, worker_id): assert pytestconfig.workerinput["seen"] == [worker_id, True, None, 2, "run-1", False]
+    """
+    suite(conftest=load + conftest, test_a=tests)
+    keeper.share(env=TWO)
+    assert [result["outcome"] for result in keeper.results.values()] == ["passed", "passed"]
+
+
+@LOADS
+def test_each_worker_is_configured_once_and_begins_before_its_end(suite, keeper, load):
+    conftest = """
+def note(node, *words):
+    with open(node.gateway.id, "a") as file: print(*words, file=file)
+def pytest_configure_node(node): note(node, "configured")
+def pytest_testnodeready(node): note(node, "ready")
+def pytest_xdist_node_collection_finished(node, ids): note(node, *ids)
+def pytest_testnodedown(node): note(node, "down")
+"""
+    folder = suite(conftest=load + conftest, test_a=TESTS)
+    assert keeper.share(env=TWO) == (0, "")
+    for name in ("gw0", "gw1"):
+        assert (folder / name).read_text() == "configured\nready\ntest_a.py::test_0 test_a.py::test_1\ndown\n"
+
+
+def test_an_error_about_the_beginning_of_a_worker_is_only_shown(suite, keeper):
+    suite(conftest="def pytest_testnodeready(node): node.channel.send(1)", test_a=TESTS)
+    code, printed = keeper.share(slots=1)
+    assert code == 0 and "ignored an error of pytest_testnodeready for gw0: Lacking(\"muster's node has no attribute 'channel'" in printed
+
+
+@LOADS
+@pytest.mark.parametrize(("body", "arguments"), [("1 / 0", []), ("node.gateway.remote_exec('pass')", ["-n2", "-k", "test"])])
+def test_suite_stays_in_one_process_if_no_worker_can_be_configured(suite, keeper, load, body, arguments):
+    suite(conftest=f"{load}def pytest_configure_node(node): {body}", test_a=TESTS)
+    runner = keeper.run_all(*arguments, env=TWO)
+    assert [result["outcome"] for result in runner.results.values()] == ["passed", "passed"]
+    assert "tests stayed in one process, because pytest_configure_node failed" in keeper.finish()[1]
+
+
+def test_with_n_an_error_of_the_hook_counts_as_in_xdist(suite, keeper):
+    suite(conftest="def pytest_configure_node(node): 1 / 0", test_a=TESTS)
+    keeper.load("-n2", env=TWO)
+    assert keeper.process.wait(30) == pytest.ExitCode.INTERNAL_ERROR
+
+
+def test_trying_a_plugin_as_a_worker_spares_the_connections_of_the_controller(suite, keeper, installed):
+    installed(
+        "talking",
+        """
+import select, socket
+ENDS, LOOP = socket.socketpair(), select.epoll()
+LOOP.register(ENDS[0], select.EPOLLOUT)
+class Client:
+    def __del__(self): LOOP.unregister(ENDS[0])
+clients = []
+def pytest_configure(config):
+    clients[:] = [Client()]
+    hasattr(config, "workerinput")
+def pytest_terminal_summary(terminalreporter): terminalreporter.write_line(f"events: {len(LOOP.poll(0))}")
+""",
+    )
+    suite(test_a=TESTS)
+    assert "events: 1" in keeper.share("-p", "talking", env=TWO)[1]
