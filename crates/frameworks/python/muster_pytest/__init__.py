@@ -47,6 +47,7 @@ run: tests may have changed either.
     unaware.py      ... and installed plugins that do
     verdicts.py     ... hooks that may fail the run by what they find in their process
     records.py      ... fixtures that write something down at the end
+    last_worker.py  ... and those that leave their teardown to the last worker
     loops.py        ... or a loop over the tests that is not pytest's
 
     template.py     forks runners; at the end is their controller
@@ -68,6 +69,8 @@ run: tests may have changed either.
     early.py        ... and whether they begin before the template has loaded it
 
     child.py        turns a process into the runner of a slot
+    nodes.py        what the hooks of pytest-xdist are shown of a worker
+    worker_files.py keeps the files of earlier processes with the same worker name
     exits.py        ... and which exit handlers it takes over
     native.py       ... also of compiled libraries
     finalizers.py   ... and the objects that it ends
@@ -93,6 +96,8 @@ run: tests may have changed either.
     gaps.py         ... and which after a kill
     repeater.py     runs the earlier tests for a check
     attempts.py     ... without recording them again
+    services.py     ... or sending them to a service
+    tallies.py      ... or leaving them in a worker's lists
     spare.py        whether a runner that has run them already can wait for a check
     sequence.py     whether tests ran in the order of the listing
     scoreboard.py   ... and what all runners know of each test
@@ -136,6 +141,7 @@ run: tests may have changed either.
     replay.py       the template gives pytest what runners left
     unpickling.py   ... with objects that may be hard to make again
     recorders.py    ... and only the template calls hooks that write reports down
+    takers.py       ... or installed plugins that only take reports
     bundle.py       ... and on a cluster, a process of the submitting command gives it what all workers left
     capture.py      captured output in files that outlive the process
     terminal.py     pytest's terminal reporter, kept quiet

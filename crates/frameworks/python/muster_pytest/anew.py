@@ -76,6 +76,11 @@ def implementation(config: pytest.Config, code: CodeType) -> HookImpl | None:
     return None
 
 
+def asking_packages(config: pytest.Config) -> set[str]:
+    """Those of the plugins that a forked runner configures again."""
+    return {str(hook.function.__module__).partition(".")[0] for code in noted.asking if (hook := implementation(config, code))}
+
+
 def configure(session: pytest.Session) -> str:
     """In a runner that has its `workerinput`. The name of the first plugin that cannot be a worker here; it stays as it was."""
     refusing = ""

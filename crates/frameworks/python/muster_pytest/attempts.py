@@ -59,8 +59,8 @@ def pass_on(*_arguments: object) -> Generator[None, object, object]:
     return (yield)
 
 
-def ignore(*_arguments: object) -> None:
-    pass
+def silence(hook: HookImpl) -> None:
+    hook.function = pass_on if hook.hookwrapper or getattr(hook, "wrapper", False) else lambda *_: None  # type: ignore[misc]
 
 
 class Records:
@@ -82,5 +82,5 @@ class Records:
                     stack.callback(handler.removeFilter, refuse)
                 for hook in self.hooks:
                     stack.callback(setattr, hook, "function", hook.function)
-                    hook.function = pass_on if hook.hookwrapper or getattr(hook, "wrapper", False) else ignore  # type: ignore[misc]
+                    silence(hook)
             yield

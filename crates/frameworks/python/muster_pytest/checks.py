@@ -6,9 +6,10 @@ import contextlib
 import os
 import re
 import sys
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import attempts, journal, limits, reordered, shape
+from muster_pytest import attempts, journal, last_worker, limits, reordered, shape
 from muster_pytest.alone import Alone, Failure, failure_in
 from muster_pytest.bottlenecks import Times
 from muster_pytest.gaps import Gaps
@@ -68,6 +69,15 @@ class Checks:
         self.was_in_order = False
         # Its failure before its check, and the one that counts now.
         self.failures: tuple[Failure | None, Failure | None] = None, None
+
+    @cached_property
+    def counts_processes(self) -> bool:
+        return bool(last_worker.of_hooks(self.config))
+
+    @cached_property
+    def are_possible(self) -> bool:
+        """False if a check might find a server that the last worker has stopped."""
+        return not (self.counts_processes or last_worker.of_fixtures([test for test in self.tests.values() if not isinstance(test, Stand)]))
 
     def begin(self, entry: Entry) -> None:
         """Call before the first test. The directory of its output belongs to the run."""
@@ -195,7 +205,7 @@ class Checks:
         if was_too_short:
             result.update(UNFINISHED, widens=True)
             return
-        if result["outcome"] == "skipped":
+        if result["outcome"] == "skipped" and self.are_possible:
             self.judge_skip(entry, item, result)
         if result["outcome"] != "failed" or lacks_fixture(item, result):
             return
@@ -205,7 +215,7 @@ class Checks:
             return
         failure = reordered.signature(item.nodeid, result)
         is_known = failure in self.confirmed
-        if (not entry.get("in_order") or entry.get("catches_up")) and not entry.get("settled"):
+        if (not entry.get("in_order") or entry.get("catches_up")) and not entry.get("settled") and self.are_possible:
             # Only earlier tests can restore the files that later ones change.
             is_at_risk = self.repairs.inputs.at_risk(self.sequence.last)
             self.was_in_order = not (is_known or is_at_risk) and self.sequence.had_right_tests(name, self.start_s)

@@ -7,6 +7,7 @@ import sys
 from typing import Any
 
 from muster_pytest import anew, capture, ci_lines, environment, exits, junit, measure, opened, processes, recorders, terminal, unaware, wire
+from muster_pytest import worker_files
 from muster_pytest.nodes import Lacking, Node, specs
 
 _getsignal = signal.getsignal
@@ -57,6 +58,16 @@ def call_as_controller(implementation: Any, slots: int, **named: Any) -> None:
 
 def announcers(config: Any) -> list[Any]:
     return [*filter(is_of_suite, own_implementations(config, "pytest_xdist_setupnodes"))]
+
+
+def forbid_fork(config: Any, watch: environment.Watch) -> None:
+    """Does so if a hook is only for the controller, or has begun something there that a forked worker would lack."""
+    loops = (hook for hook in config.hook.pytest_runtestloop.get_hookimpls() if hook.hookwrapper or getattr(hook, "wrapper", False))
+    looping = anew.asking_packages(config) & {unaware.package_of(hook.function) for hook in loops}
+    if announcers(config):
+        watch.against = "the suite has a pytest_xdist_setupnodes, which is only for the controller"
+    elif looping:
+        watch.against = f"{min(looping)} is configured for each worker, and wraps pytest_runtestloop"
 
 
 def announce_workers(config: Any, context: environment.Context) -> None:
@@ -110,6 +121,11 @@ def worker_output(config):
     return {"flaky_report": ""} if any(map(config.pluginmanager.hasplugin, ("flaky", "flaky.flaky_pytest_plugin"))) else {}
 
 
+def begin_output(session: Any) -> None:
+    """Last hooks find this in a worker of pytest-xdist. Some take an empty `workeroutput` for none."""
+    session.config.workeroutput.update(exitstatus=int(session.exitstatus), shouldfail=session.shouldfail, shouldstop=session.shouldstop)
+
+
 def become_runner(session, context, workerinput):
     """In a process that was just forked, except for its connection."""
     config = session.config
@@ -123,6 +139,7 @@ def become_runner(session, context, workerinput):
     config.workerinput = workerinput
     config.workeroutput = worker_output(config)
     processes.inherit(context.children)
+    worker_files.watch(context, config)
     anew.configure(session)
     words = settle(session, context)
     measure.take_over(config)

@@ -23,11 +23,6 @@ def is_possible(config: pytest.Config, context: Context) -> bool:
     return context.role == "template" and bool(context.collect) and context.only_worker and not (context.alone or is_narrow)
 
 
-def is_wanted(processes: object, context: Context, began: float) -> bool:
-    """`processes` is the value of `-n`. Without it, loading in several processes at once may never have been tried."""
-    return bool(processes) and not forking.is_quicker_alone(context, began)
-
-
 def advice(began: float) -> str:
     """Ends the sentence about a suite that the runners will load only now. Empty if that is quick."""
     seconds = monotonic() - began

@@ -172,3 +172,10 @@ HANDOVER_LOOK_MS = 10
 EARLY_LOOK_PAUSES = 200
 # A suite gets no head start if it would be too slow with this time for each test.
 QUICK_TEST_MS = 2
+# The search for lists of tests that plugins keep: how many objects it visits, and how deep. The same for one entry.
+TALLY_OBJECTS_MAX = 100_000
+TALLY_DEPTH_MAX = 4
+TALLY_FIELDS_MAX = 100
+TALLY_ENTRY_DEPTH_MAX = 2
+# How far the times of files may be behind the clock.
+FILE_CLOCK_LAG_NS = 20_000_000

@@ -75,3 +75,22 @@ class Node(Part):
             "executable": sys.executable,
             "cwd": str(config.invocation_params.dir),
         }
+
+
+class DSession(Part):
+    """Hooks take its presence for the sign of a controller."""
+
+    shouldstop = False
+
+    def __init__(self, node: Node) -> None:
+        self.nodemanager = node.nodemanager
+
+
+def show_controller(config: pytest.Config, workers: list[Node]) -> None:
+    """Call after the last test. By these signs, last hooks know that they must join the parts of workers."""
+    if not workers:
+        return
+    # syrupy expects a part from each, so slots without tests must not count.
+    config.option.numprocesses = len({node.gateway.id for node in workers})
+    if not config.pluginmanager.has_plugin("dsession"):
+        config.pluginmanager.register(DSession(workers[0]), "dsession")

@@ -155,6 +155,9 @@ def take_distribution_and_limit(config: pytest.Config, wishes: Wishes, context: 
         # With workers, pytest-xdist runs the other tests after a file that cannot be loaded.
         option.continue_on_collection_errors = True
     neutralise_distribution(config, option, wishes)
+    if wishes.processes and not context.one_slot:
+        # The suite may need its workers, however quick it was last time.
+        context.alone, context.test_s = False, 0
     wishes.maxfail = int(getattr(option, "maxfail", 0) or wishes.maxfail)
     option.maxfail = 0
     if context.failures_max == 0:

@@ -11,7 +11,7 @@ import pytest
 from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
 from muster_pytest import artifacts, bottlenecks, clients, contacts, early, guards, junit, rewriting, scheduler, skips, snapshots, timing
-from muster_pytest import services, usage
+from muster_pytest import services, takers, usage, worker_files
 from muster_pytest.ahead import Helpers
 from muster_pytest.data_programs import DataPrograms
 from muster_pytest.drivers import Drivers
@@ -68,6 +68,7 @@ class Plugin:
         self.slot_lines: list[str] = []
         if context.role == "runner":
             environment.give_slot(context)
+            worker_files.watch(context)
         else:
             self.watch.start()
             self.seeded.start()
@@ -174,7 +175,8 @@ class Plugin:
     def pytest_collectstart(self, collector: pytest.Collector) -> None:
         """Starts the runners as soon as it is known that they will not be forked."""
         session, watch = collector.session, self.watch
-        if not (self.may_spawn and early.is_wanted(self.wishes.processes, self.context, self.began)):
+        # Without `-n`, loading in several processes at once may never have been tried.
+        if not (self.may_spawn and self.wishes.processes):
             return
         watch.readers += watch.kept_folders()
         if not (watch.against or watch.readers):
@@ -182,7 +184,7 @@ class Plugin:
         if not (watch.against or watch.readers or child.announcers(session.config)):
             return
         self.may_spawn = False
-        self.note_announcers(session.config)
+        child.forbid_fork(session.config, self.watch)
         if forking.reason_against(watch) and not self.reason_for_one_process(session):
             self.slot_lines = options.limit_slots(self.wishes, self.context)
             self.become_controller(session)
@@ -190,10 +192,6 @@ class Plugin:
             self.connection.send({"type": "spawn", "runners_max": self.context.runners_max})
             # No process of pytest-xdist collects as a controller.
             self.has_spawned, session.config.option.dist = True, "no"
-
-    def note_announcers(self, config: pytest.Config) -> None:
-        if child.announcers(config):
-            self.watch.against = "the suite has a pytest_xdist_setupnodes, which is only for the controller"
 
     def pytest_collectreport(self, report):
         self.listing.note_report(report)
@@ -254,7 +252,7 @@ class Plugin:
         self.watch.stop()
         self.seeded.stop()
         self.may_spawn = False
-        self.note_announcers(session.config)
+        child.forbid_fork(session.config, self.watch)
         self.listing.name_tests(session.items, going_on, self.wishes.maxfail)
         if role == "report":
             return None if failed else self.join(session)
@@ -392,6 +390,7 @@ class Plugin:
         config, context = session.config, self.context
         capture.move(config, context.stdio)
         words = child.settle(session, context)
+        takers.leave_to_template(config, is_forked=False)
         measure.settle(config)
         kept = journal.Journal(config, context.directory, context.id, self.given.wants_all)
         runner = Runner(session, context, self.given.rename(self.listing.tests), kept)
@@ -484,8 +483,10 @@ class Plugin:
                 snapshots.end_controller(session, self.template.found or [])
             elif self.whole:
                 snapshots.spare_others(session, self.runner.nodeids_run())
+        if is_worker := self.runner is not None and not self.whole:
+            child.begin_output(session)
         yield
-        if self.runner is not None and not self.whole:
+        if is_worker:
             session.config.workeroutput["exitstatus"] = int(session.exitstatus)
             again.leave_report(session.config.workeroutput)
             self.runner.journal.keep_workeroutput(session.config.workeroutput)

@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import attempts, capture, limits
+from muster_pytest.tallies import Tallies
 from muster_pytest.watchdog import Watchdog
 
 if TYPE_CHECKING:
@@ -21,6 +22,7 @@ class Repeater:
     def __init__(self, runner: Any) -> None:
         self.runner = runner
         self.records = attempts.Records(runner.config)
+        self.tallies = Tallies(runner)
 
     @cached_property
     def watchdog(self) -> Watchdog:
@@ -31,6 +33,9 @@ class Repeater:
         before = self.runner.checks.missing_before(entry)
         self.runner.checks.note_repeats(entry)
         self.run(entry, before, item)
+        sequence = self.runner.checks.sequence
+        if sequence.board.doubted[sequence.positions[entry["item"]]]:
+            self.tallies.begin(checked=item)
 
     def run_group_before(self, entry: Entry, item: pytest.Item) -> bool:
         """A test that another runner has refused may need what its class or group has left there. False if nothing was run."""
@@ -53,8 +58,10 @@ class Repeater:
         # Nobody reads these tracebacks, and one often takes longer than its test.
         style, option.tbstyle = getattr(option, "tbstyle", "auto"), "no"
         printed = runner.stdio.size()
+        self.tallies.begin()
         with self.records.paused():
             is_complete = self.repeat(entry, before, item)
+        self.tallies.end_repeats([test for _, test in before])
         capture.flush()
         runner.stdio.truncate(printed)
         option.tbstyle, runner.owed, runner.reports = style, owed, []

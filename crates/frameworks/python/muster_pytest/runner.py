@@ -197,6 +197,7 @@ class Runner:
             wire.broken("the runner cannot go on")
         self.has_others = False
         self.give_back()
+        self.repeater.tallies.drop()
         self.databases.stop()
         self.journal.keep_summaries(self.unrestored.summary(), self.checks.times.summary())
         self.journal.keep_lacking(editable.causes_of_original(self.context.move))
@@ -258,6 +259,7 @@ class Runner:
             self.allure.hold()
             result, text = self.execute(entry, test)
             self.allure.release(result, self.checks.is_repaired)
+            self.repeater.tallies.end_check()
         self.item = None
         self.journal.end()
         size, lost = output.write(entry.get("output"), text)
@@ -265,7 +267,7 @@ class Runner:
         self.used.add_to(result, before)
         result["type"], result["token"] = "result", self.token
         result["output_bytes"] = size
-        if self.setups.keep_process() or self.checks.warm_up.is_repeated():
+        if self.setups.keep_process() or self.checks.warm_up.is_repeated() or self.checks.counts_processes:
             result["keep_process"] = True
         if lost:
             result["output_lost"] = True

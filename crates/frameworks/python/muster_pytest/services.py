@@ -12,20 +12,7 @@ if TYPE_CHECKING:
 
     from muster_pytest.environment import Context
 
-PACKAGES = frozenset(
-    (
-        "_logfire_sdk",
-        "ddtrace",
-        "logfire",
-        "pytest_mergify",
-        "pytest_opentelemetry",
-        "pytest_reportportal",
-        "pytest_zebrunner",
-        "pytestomatio",
-        "qase",
-        "testit_adapter_pytest",
-    )
-)
+PACKAGES = frozenset(("_logfire_sdk", "ddtrace", "logfire", "pytest_mergify", "pytest_opentelemetry", "pytest_reportportal", "qase"))
 
 
 def package_of(hook: HookImpl) -> str:

@@ -6,12 +6,13 @@ The check of a later failure then continues in this process, and does not repeat
 from __future__ import annotations
 
 from _thread import _count as _threads
+from functools import cached_property
 from time import monotonic as _monotonic
 from typing import Any
 
 import pytest
 
-from muster_pytest import child, limits, opened
+from muster_pytest import child, limits, opened, worker_files
 from muster_pytest.following import has_teardown
 
 
@@ -41,7 +42,11 @@ class Spare:
         hooks = child.own_implementations(runner.config, "pytest_configure_node")
         if not isinstance(following, pytest.Item) or runner.setups.have_own or any(map(child.is_of_suite, hooks)):
             return True
-        return has_teardown(runner.session, runner.idle, lambda node: not is_in_test or node in following.listchain())
+        return self.names_files or has_teardown(runner.session, runner.idle, lambda node: not is_in_test or node in following.listchain())
+
+    @cached_property
+    def names_files(self) -> bool:
+        return worker_files.are_possible(self.runner.config)
 
     def holds_something(self) -> bool:
         """Another process might wait for it for ever."""

@@ -7,7 +7,7 @@ import time
 from functools import partial
 
 from muster_pytest import child, copies, databases, environment, forking, journal, limits, old_folders, pools, sources, terminal, traces
-from muster_pytest import wire
+from muster_pytest import nodes, takers, wire, worker_files
 from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner
 from muster_pytest.whole import FinishedSession, WholeSession
@@ -117,6 +117,7 @@ class Template:
             kept = journal.Journal(self.session.config, context.directory, context.id)
             runner = Runner(self.session, context, self.tests, kept)
             runner.guard(child.become_runner(self.session, context, workerinput))
+            takers.leave_to_template(self.session.config, is_forked=True)
             runner.setups.add(_monotonic() - began)
             runner.connect()
         except Exception:
@@ -140,6 +141,8 @@ class Template:
         if self.held is not None:
             self.held.deaf = True
         replay, self.found = Replay(config), found
+        worker_files.remove_once_joined(config, self.context.directory)
+        nodes.show_controller(config, [record["node"] for record in found if "worker" in record])
         try:
             replay.run(found, died, self.tests)
             self.failures_told = self.session.testsfailed

@@ -17,6 +17,7 @@ from muster_pytest import (
     forking,
     gathering,
     junit,
+    last_worker,
     loops,
     opened,
     order,
@@ -75,6 +76,7 @@ def reason(session: pytest.Session, wants_workers: bool = False) -> str:
         or of_last_test(session.config)
         or ("" if wants_workers else of_failures(session) or snapshots.reason_for_one_process(session) or unaware.reason(session))
         or of_gathering(session, wants_workers)
+        or last_worker.reason(session, wants_workers)
         or of_junit(session.config)
         or of_locks(session)
         or of_process(session, wants_workers)

@@ -83,9 +83,13 @@ def package_of(function: FunctionType) -> str:
 
 
 def mentions_workers(package: str) -> bool:
+    return mentions(package, WORKERS)
+
+
+def mentions(package: str, pattern: re.Pattern[bytes]) -> bool:
     modules = [module for name, module in sys.modules.copy().items() if name.partition(".")[0] == package]
     paths = [path for module in modules if type(path := getattr(module, "__dict__", {}).get("__file__")) is str and path.endswith(".py")]
-    return any(WORKERS.search(source(path)) for path in paths)
+    return any(pattern.search(source(path)) for path in paths)
 
 
 def source(path: str) -> bytes:

@@ -6,7 +6,15 @@ import importlib
 import os
 from typing import TYPE_CHECKING
 
-from muster_pytest import gathering, journal, junit, options, rewriting
+from muster_pytest import (
+    child,
+    gathering,
+    journal,
+    junit,
+    options,
+    recorders,
+    rewriting,
+)
 
 if TYPE_CHECKING:
     import pytest
@@ -24,6 +32,7 @@ OTHERS = {
 COVERAGE_PATHS = {"html": "html_dir", "json": "json_output", "lcov": "lcov_output", "xml": "xml_output"}
 # Older versions have another format of data.
 COVERAGE_MIN = (5, 0)
+OF_FILES = frozenset(("open", "os", "Path", "read_bytes", "read_text", "shutil"))
 LAST_FAILED = "cache/lastfailed"
 
 
@@ -88,8 +97,15 @@ def relative(config: pytest.Config, path: str) -> str:
 
 def has_listener(config: pytest.Config) -> bool:
     """Whether the suite or a plugin takes each report, most likely for a file or a summary of all tests."""
-    modules = (each.function.__module__ or "" for each in config.hook.pytest_runtest_logreport.get_hookimpls())
-    return any(not module.startswith(journal.INCURIOUS) for module in modules) or reads_stats(config)
+    modules = (each.function.__module__ or "" for name in recorders.HOOKS for each in getattr(config.hook, name).get_hookimpls())
+    return any(not module.startswith(journal.INCURIOUS) for module in modules) or reads_stats(config) or adds_outputs(config)
+
+
+def adds_outputs(config: pytest.Config) -> bool:
+    """Whether the suite takes data from its workers. The path of a file would be that of another machine."""
+    hooks = filter(child.is_of_suite, child.own_implementations(config, "pytest_testnodedown"))
+    used = (set(gathering.names_in(hook.function.__code__)) for hook in hooks)
+    return any("workeroutput" in names and names.isdisjoint(OF_FILES) for names in used)
 
 
 def reads_stats(config: pytest.Config) -> bool:

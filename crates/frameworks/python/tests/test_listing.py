@@ -229,6 +229,8 @@ def test_listing_alone_rewrites_no_snapshots(suite, keeper):
         ("def pytest_terminal_summary(terminalreporter): len(terminalreporter.stats)", True),
         ("def count(it): len(it.stats)\ndef pytest_terminal_summary(terminalreporter): count(terminalreporter)", True),
         ("def pytest_sessionfinish(): pass", False),
+        ("def pytest_testnodedown(node): print(node.workeroutput['rows'])", True),
+        ("def pytest_testnodedown(node): open(node.workeroutput['path'])", False),
     ],
 )
 def test_suite_that_reads_reports_is_joined(suite, keeper, hook, joins):

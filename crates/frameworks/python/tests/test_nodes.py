@@ -80,3 +80,43 @@ def pytest_terminal_summary(terminalreporter): terminalreporter.write_line(f"eve
     )
     suite(test_a=TESTS)
     assert "events: 1" in keeper.share("-p", "talking", env=TWO)[1]
+
+
+def test_last_hooks_see_what_they_see_with_xdist(suite, keeper):
+    conftest = """
+    def pytest_sessionfinish(session):
+        if output := getattr(session.config, "workeroutput", None): output["number"] = 1
+        else: print("workers:", session.config.getoption("-n"), session.config.pluginmanager.has_plugin("dsession"))
+    def pytest_testnodedown(node): print(*sorted(node.workeroutput))
+    """
+    suite(conftest=conftest, test_a=TESTS)
+    assert keeper.share(env=TWO) == (0, "exitstatus number shouldfail shouldstop\n" * 2 + "workers: 2 True\n")
+
+
+def test_a_plugin_that_wraps_the_loop_of_each_worker_is_not_forked(suite, keeper, installed):
+    installed(
+        "timing",
+        """
+import pytest
+class Timer:
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtestloop(self):
+        self.times = []
+        yield
+    def pytest_runtest_call(self): self.times.append(1)
+def pytest_configure(config):
+    hasattr(config, "workerinput")
+    config.pluginmanager.register(Timer())
+""",
+    )
+    suite(test_a=TESTS)
+    keeper.share("-p", "timing", env=TWO)
+    assert [result["outcome"] for result in keeper.results.values()] == ["passed", "passed"]
+
+
+@LOADS
+@pytest.mark.parametrize("history", [{"MUSTER_ONE_PROCESS": "1"}, {"MUSTER_TEST_MS": "1"}])
+def test_with_n_a_quick_suite_still_gets_workers(suite, keeper, load, history):
+    suite(conftest=load, test_a=TESTS)
+    keeper.load("-n2", "-k", "test", env={**TWO, **history})
+    assert not keeper.ready().get("whole")

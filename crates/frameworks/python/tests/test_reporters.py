@@ -150,3 +150,29 @@ def test_reportportal_gets_all_tests_in_one_launch(suite, keeper, portal):
     options = [f"--rp-endpoint=http://127.0.0.1:{portal.server_port}", "--rp-project=shop", "--rp-api-key=key", "--rp-launch=tests"]
     assert keeper.share("-p", "pytest_reportportal.plugin", "--reportportal", *options, env={"MUSTER_SLOTS": "2"}) == (0, "")
     assert (portal.paths.count("launch"), portal.paths.count("item")) == (1, 3)
+
+
+STREAM = """
+class Writer:
+    def __init__(self): self.file = open("stream", "w")
+    def pytest_runtest_logreport(self, report):
+        if report.when == "call": print(report.head_line, file=self.file, flush=True)
+    def pytest_unconfigure(self): print("end", file=self.file, flush=True)
+def pytest_configure(config): config.pluginmanager.register(Writer())
+"""
+
+
+def test_a_plugin_that_only_takes_reports_gets_each_once(suite, keeper, installed):
+    installed("stream", STREAM)
+    folder = suite(test_a=TESTS.format(False))
+    run_with_check(keeper, "-p", "stream")
+    keeper.finish()
+    assert (folder / "stream").read_text().split() == ["test_0", "test_1", "end"]
+
+
+def test_a_plugin_that_steers_gets_reports_where_tests_run(suite, keeper, installed):
+    plugin = "def pytest_sessionstart(session): globals().update(SESSION=session)\n"
+    plugin += "def pytest_runtest_logreport(): SESSION.shouldstop = 'enough'"
+    installed("strict", plugin)
+    suite(test_a="def test_0(): assert False")
+    assert keeper.run_all("-p", "strict").results["test_a.py::test_0"]["stop"] == "enough"
