@@ -70,6 +70,7 @@ run: tests may have changed either.
 
     child.py        turns a process into the runner of a slot
     nodes.py        what the hooks of pytest-xdist are shown of a worker
+    roles.py        what the suite's first hooks are told of workers, and what those inherit
     worker_files.py keeps the files of earlier processes with the same worker name
     exits.py        ... and which exit handlers it takes over
     native.py       ... also of compiled libraries
@@ -111,6 +112,7 @@ run: tests may have changed either.
     added.py        tests that plugins add while others run
     again.py        tests that plugins run again
     artifacts.py    files of other runners, such as screenshots, and those of tests that have moved
+    shared_setups.py surrounds the setup of a fixture that tests share
     elsewhere.py    tests whose fixture only another runner can have
     ports.py        tests that take turns with a port
     peers.py        ... and servers that several runners use

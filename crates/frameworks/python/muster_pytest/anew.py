@@ -43,15 +43,10 @@ class Noted:
         # Hooks that asked, in order.
         self.asking: dict[CodeType, None] = {}
         self.registered: dict[CodeType, list[object]] = {}
-        # Hooks that asked whether the session distributes its tests.
+        # Hooks of installed plugins that asked whether the session distributes its tests.
         self.leading: dict[CodeType, None] = {}
         # What a runner took back. Its finalizers would clean up what the template still needs.
         self.replaced: list[object] = []
-
-    def question_to_controller(self, frame: FrameType | None) -> None:
-        code = hook_above(frame)
-        if code is not None and code.co_name == "pytest_sessionstart":
-            self.leading[code] = None
 
     def question(self, frame: FrameType | None) -> None:
         code = hook_above(frame)

@@ -103,7 +103,7 @@ def worker_input(config, context, on_trial=False):
         try:
             call_as_controller(implementation, context.slots, config=config, node=node)
         except Exception as failure:
-            if isinstance(failure, (KeyError, AttributeError)) and not isinstance(failure, Lacking):
+            if isinstance(failure, (KeyError, AttributeError)) and not (isinstance(failure, Lacking) or is_of_suite(implementation)):
                 # It was not configured as that of a controller with workers, and has nothing to say.
                 continue
             if context.slot not in last_inputs:

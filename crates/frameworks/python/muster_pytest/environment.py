@@ -238,18 +238,19 @@ class Watch:
 
         config.add_cleanup = add_cleanup
 
-    def watch_option(self, option):
-        """Also notes who asks whether tests are distributed."""
+    def watch_option(self, option, answer):
+        """Lets `answer` reply to questions about the distribution of tests."""
+
+        def asked(name):
+            def get(option):
+                if name not in vars(option):
+                    raise AttributeError(name)
+                return answer(name, vars(option)[name], sys._getframe(1))
+
+            return property(get, lambda option, value: vars(option).update({name: value}))
 
         class Asked(type(option)):
-            @property
-            def dist(self):
-                anew.noted.question_to_controller(sys._getframe(1))
-                return vars(self)["dist"]
-
-            @dist.setter
-            def dist(self, value):
-                vars(self)["dist"] = value
+            dist, numprocesses = asked("dist"), asked("numprocesses")
 
         self.option, self.option_class = option, type(option)
         option.__class__ = Asked

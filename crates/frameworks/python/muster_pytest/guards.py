@@ -25,8 +25,7 @@ ABOUT_WORKERS = r"xdist|parallel|\bserial(ly)?\b|sequential|(one|single)[- ]proc
 
 def reason(session: pytest.Session, wants_workers: bool) -> str:
     """The first such place, in a line for people; empty if there is none."""
-    plugins = (vars(plugin).get("__file__") for plugin in session.config.pluginmanager.get_plugins() if type(plugin) is ModuleType)
-    own = {file for file in plugins if file and not environment.installed(file)}
+    own = own_plugins(session.config)
     tests = set() if wants_workers else {str(item.path) for item in session.items}
     for file in sorted(own | tests):
         nodes = nodes_of(file) if file.endswith(".py") else []
@@ -36,6 +35,15 @@ def reason(session: pytest.Session, wants_workers: bool) -> str:
         if not wants_workers and (line := first_use(nodes, condition_of, SIGNS)):
             return f"{name}:{line} skips or stops tests in parallel runs; to run in parallel anyway, add -- -n auto"
     return ""
+
+
+def own_plugins(config: pytest.Config) -> set[str]:
+    files = (vars(plugin).get("__file__") for plugin in config.pluginmanager.get_plugins() if type(plugin) is ModuleType)
+    return {file for file in files if file and not environment.installed(file)}
+
+
+def counts_workers(config: pytest.Config) -> bool:
+    return any(first_use(nodes_of(file), counted, ("numprocesses",)) for file in own_plugins(config) if file.endswith(".py"))
 
 
 def nodes_of(file: str) -> list[ast.AST]:

@@ -10,9 +10,8 @@ from collections import deque
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import child, journal, limits
+from muster_pytest import child, environment, journal, limits
 from muster_pytest.inputs import KEY, Input
-from muster_pytest.nodes import Lacking
 
 if TYPE_CHECKING:
     import pytest
@@ -21,33 +20,46 @@ if TYPE_CHECKING:
     from muster_pytest.listing import Listing
     from muster_pytest.wire import Connection
 
+    # None removes a variable of the environment.
+    Variables = dict[bytes, bytes | None]
+
 # What a runner needs before it loads the suite, and afterwards.
 WORKERS, TESTS = "handover", "handover-tests"
 
 
-def prepare_workers(config: pytest.Config, context: Context, forks: bool, has_asked: bool) -> bool:
-    """False if a hook fails that plain pytest would not call. With `-n`, the user `has_asked` for workers."""
+def prepare_workers(config: pytest.Config, context: Context, inherited: Variables | None, has_asked: bool) -> bool:
+    """False if a hook fails that plain pytest would not call. With `-n`, the user `has_asked` for workers.
+
+    `inherited` is None if workers are forked.
+    """
     try:
-        if not forks:
-            leave_workers(config, context)
+        if inherited is not None:
+            leave_workers(config, context, inherited)
         elif any(child.own_implementations(config, "pytest_configure_node")):
             child.first_inputs[context.slot, context.slots] = child.worker_input(config, context)
     except Exception as failure:
-        if has_asked and not isinstance(failure, Lacking):
+        # These may only mean that muster lacks a part of pytest-xdist.
+        if has_asked and not isinstance(failure, (AttributeError, KeyError)):
             raise
         print(f"muster: tests stayed in one process, because pytest_configure_node failed: {failure!r}", flush=True)
         return False
     return True
 
 
-def leave_workers(config: pytest.Config, context: Context) -> None:
+def leave_workers(config: pytest.Config, context: Context, inherited: Variables) -> None:
     if not context.directory:
         return
     inputs = []
     for slot in range(context.slots):
         context.slot = slot
         inputs.append(child.worker_input(config, context))
-    write(context, WORKERS, {"inputs": inputs, "basetemp": str(context.basetemp or "")})
+    write(context, WORKERS, {"inputs": inputs, "basetemp": str(context.basetemp or ""), "variables": inherited})
+
+
+def inherit_variables(context: Context) -> None:
+    """Call in a runner, before it loads anything."""
+    variables: Variables = read(context, WORKERS).get("variables", {})
+    environment.set_variables([(os.fsdecode(name), None if value is None else os.fsdecode(value)) for name, value in variables.items()])
 
 
 def leave_tests(config: pytest.Config, context: Context, names: list[str]) -> None:

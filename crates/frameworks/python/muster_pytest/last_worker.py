@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     import pytest
 
+WORDS = "leaves its work to the last worker"
 COUNTING = re.compile(r"worker_?count", re.IGNORECASE)
 LOCKING = re.compile(r"(?<![A-Za-z])(f?lock|LOCK)|FileLock")
 # By these a fixture finds what other workers have made.
@@ -28,7 +29,7 @@ def reason(session: pytest.Session, wants_workers: bool) -> str:
     """Why the suite needs one process; empty if it does not. On a cluster, no process knows whether more tests will come."""
     is_local = getattr(getattr(session.config.pluginmanager.get_plugin("muster"), "context", None), "only_worker", True)
     name = "" if wants_workers and is_local else of_hooks(session.config) or of_fixtures(session.items)
-    return name and f"{name} leaves its work to the last worker" + (". For a parallel run, add -- -n auto" if is_local else "")
+    return name and f"{name} {WORDS}" + (". For a parallel run, add -- -n auto" if is_local else "")
 
 
 def of_hooks(config: pytest.Config) -> str:

@@ -82,8 +82,8 @@ class DSession(Part):
 
     shouldstop = False
 
-    def __init__(self, node: Node) -> None:
-        self.nodemanager = node.nodemanager
+    def __init__(self, nodemanager: NodeManager | None = None) -> None:
+        self.nodemanager = nodemanager
 
 
 def show_controller(config: pytest.Config, workers: list[Node]) -> None:
@@ -93,4 +93,4 @@ def show_controller(config: pytest.Config, workers: list[Node]) -> None:
     # syrupy expects a part from each, so slots without tests must not count.
     config.option.numprocesses = len({node.gateway.id for node in workers})
     if not config.pluginmanager.has_plugin("dsession"):
-        config.pluginmanager.register(DSession(workers[0]), "dsession")
+        config.pluginmanager.register(DSession(workers[0].nodemanager), "dsession")

@@ -1,17 +1,15 @@
 """The hooks by which pytest works for muster, in all roles."""
 
-import contextlib
 import json
 import os
 import sys
-from time import monotonic as _monotonic
 
 import pytest
 
-from muster_pytest import again, anew, bundle, capture, child, copies, elsewhere, environment, fixtures, forking, handover, journal
+from muster_pytest import again, anew, bundle, capture, child, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
 from muster_pytest import artifacts, bottlenecks, clients, contacts, early, guards, junit, rewriting, scheduler, skips, snapshots, timing
-from muster_pytest import services, takers, usage, worker_files
+from muster_pytest import services, shared_setups, takers, worker_files
 from muster_pytest.ahead import Helpers
 from muster_pytest.data_programs import DataPrograms
 from muster_pytest.drivers import Drivers
@@ -19,6 +17,7 @@ from muster_pytest.finalizers import Finalizers
 from muster_pytest.listing import Listener, Listing
 from muster_pytest.replay import journals
 from muster_pytest.rewritten import Cache
+from muster_pytest.roles import Role
 from muster_pytest.runner import Runner
 from muster_pytest.template import Template, gone
 from muster_pytest.whole import WholeSession
@@ -64,9 +63,13 @@ class Plugin:
         self.whole = False
         # Runners may begin to load the suite while this process does; and they have.
         self.may_spawn = self.has_spawned = False
+        # A hook has failed to prepare them.
+        self.lacks_workers = False
         self.lookout = early.Lookout()
         self.slot_lines: list[str] = []
+        self.role = Role(context, self.wishes, self.watch)
         if context.role == "runner":
+            handover.inherit_variables(context)
             environment.give_slot(context)
             worker_files.watch(context)
         else:
@@ -126,7 +129,7 @@ class Plugin:
             self.message = str(error)
             raise
         if self.context.role != "runner":
-            self.watch.watch_option(config.option)
+            self.role.start(config)
         artifacts.clean_allure_once(config.option, self.context.role, self.context.directory)
         config.pluginmanager.register(again.ServerOff(), "muster_server_off")
         if not options.has_xdist(config):
@@ -170,6 +173,7 @@ class Plugin:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection(self, session: pytest.Session) -> None:
+        self.role.stop(session.config)
         services.before_collection(session.config, self.context)
 
     def pytest_collectstart(self, collector: pytest.Collector) -> None:
@@ -188,10 +192,11 @@ class Plugin:
         if forking.reason_against(watch) and not self.reason_for_one_process(session):
             self.slot_lines = options.limit_slots(self.wishes, self.context)
             self.become_controller(session)
-            handover.leave_workers(session.config, self.context)
-            self.connection.send({"type": "spawn", "runners_max": self.context.runners_max})
+            self.has_spawned = handover.prepare_workers(session.config, self.context, self.role.inherited(), has_asked=True)
+            if self.has_spawned:
+                self.connection.send({"type": "spawn", "runners_max": self.context.runners_max})
             # No process of pytest-xdist collects as a controller.
-            self.has_spawned, session.config.option.dist = True, "no"
+            self.lacks_workers, session.config.option.dist = not self.has_spawned, "no"
 
     def pytest_collectreport(self, report):
         self.listing.note_report(report)
@@ -267,6 +272,7 @@ class Plugin:
             # One slot is exactly pytest, and a single test needs no more.
             is_single = self.context.only_worker and len(self.listing.tests) == 1 and not self.has_spawned
             self.whole = role == "template" and bool(self.context.alone or is_single or self.listing.one_process)
+            self.whole = self.whole and not self.role.keeps_a_worker(self.listing.one_process)
             if not (self.whole or self.listing.one_process):
                 self.listing.lines += self.slot_lines if self.has_spawned else options.limit_slots(self.wishes, self.context)
         why = "" if failed or self.whole or role == "runner" else forking.reason_against(self.watch)
@@ -319,7 +325,9 @@ class Plugin:
     def reason_for_one_process(self, session: pytest.Session) -> str:
         wants_workers = bool(self.wishes.processes)
         found = options.one_process(session.config, self.wishes, self.context) or together.reason(session, wants_workers)
-        return found or ("" if self.context.one_slot else guards.reason(session, wants_workers=wants_workers))
+        if found or self.context.one_slot:
+            return found
+        return guards.reason(session, wants_workers=wants_workers) or self.role.reason_for_one_process()
 
     def tell(self, session, failed, why):
         """The list of tests, to whoever wants it."""
@@ -359,25 +367,27 @@ class Plugin:
         old_folders.take_turns()
         factory = getattr(session.config, "_tmp_path_factory", None)
         self.context.basetemp = factory.getbasetemp() if factory is not None else None
+        self.role.variables.skip()
         anew.lead(session)
         child.announce_workers(session.config, self.context)
+        self.role.variables.note()
 
     def become_template(self, session, why, looped):
-        whole = self.whole
-        if self.has_spawned:
-            session.config.option.dist = "no" if self.whole else "load"
+        if self.has_spawned or self.lacks_workers:
+            session.config.option.dist = "no" if self.whole or self.lacks_workers else "load"
         elif self.whole:
             old_folders.take_turns()
         else:
             self.become_controller(session)
-            whole = not handover.prepare_workers(session.config, self.context, not why, bool(self.wishes.processes))
+            inherited = self.role.inherited() if why else None
+            self.lacks_workers = not handover.prepare_workers(session.config, self.context, inherited, bool(self.wishes.processes))
         if why:
             handover.leave_tests(session.config, self.context, [*self.listing.tests])
         if not forking.wants_head_start(self.wishes.processes, self.context, len(self.listing.tests)):
             self.context.head_start_ms = 0
         self.template = Template(session, self.context, self.connection, self.listing.tests, self.seeded, self.held)
         self.template.finished = self.loops.reports if looped else None
-        runner = self.template.serve(why, whole, self.watch.opened, self.finalizers)
+        runner = self.template.serve(why, self.whole or self.lacks_workers, self.watch.opened, self.finalizers)
         if runner is None and self.context.only_worker and not self.context.independent:
             times = [record["times"] for record in self.template.found if "times" in record]
             bottlenecks.tell(times, self.context.slots, self.listing.can_divide)
@@ -429,34 +439,7 @@ class Plugin:
         if runner is None or fixturedef.scope == "function":
             yield
             return
-        began, copy, runner.setups.is_new = _monotonic(), None, True
-        if not self.whole and self.context.directory and copies.is_same_everywhere(fixturedef, runner.item):
-            copy = copies.Copy(self.context.directory, fixturedef)
-            if runner.has_others:
-                copy.let_first_begin(runner.checks.sequence, runner.tests.values())
-            began = _monotonic()
-            copy.begin()
-            if runner.has_others and copy.is_taken():
-                copy.end(is_made=False)
-                runner.gave_way = True
-                pytest.fail(f"another slot has {copy.name}", pytrace=False)
-        waiting = elsewhere.Waiting(copy) if runner.has_others and elsewhere.may_wait() else contextlib.nullcontext()
-        with waiting, contextlib.ExitStack() as stack:
-            if fixturedef.scope == "session":
-                stack.enter_context(artifacts.cleaning_once(fixturedef, runner.checks.repairs.directory))
-                stack.enter_context(runner.ports.paused())
-                stack.enter_context(runner.databases.session_setup(fixturedef))
-            raised = (yield).excinfo
-        if fixturedef.scope == "session":
-            runner.setups.add(_monotonic() - began, fixturedef)
-            # Its programs count only if another runner has a copy.
-            runner.used_before = usage.now()
-        if copy is not None:
-            # A command may have changed the database before this runner was refused.
-            copy.end(is_made=raised is None or (runner.databases.refused is not None and copy.has_run_command()))
-            runner.copies.append(copy)
-        if raised is not None and runner.has_others and runner.databases.refused is None:
-            runner.gave_way |= elsewhere.is_skip_for_taken(raised[1]) or (copy is not None and copy.is_made_elsewhere())
+        yield from shared_setups.surround(runner, fixturedef)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self):

@@ -48,7 +48,7 @@ def test_an_error_about_the_beginning_of_a_worker_is_only_shown(suite, keeper):
 
 
 @LOADS
-@pytest.mark.parametrize(("body", "arguments"), [("1 / 0", []), ("node.gateway.remote_exec('pass')", ["-n2", "-k", "test"])])
+@pytest.mark.parametrize(("body", "arguments"), [("1 / 0", []), ("node.gateway.remote_exec('pass')", ["-n2"])])
 def test_suite_stays_in_one_process_if_no_worker_can_be_configured(suite, keeper, load, body, arguments):
     suite(conftest=f"{load}def pytest_configure_node(node): {body}", test_a=TESTS)
     runner = keeper.run_all(*arguments, env=TWO)
