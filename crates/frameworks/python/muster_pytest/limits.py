@@ -177,5 +177,7 @@ TALLY_OBJECTS_MAX = 100_000
 TALLY_DEPTH_MAX = 4
 TALLY_FIELDS_MAX = 100
 TALLY_ENTRY_DEPTH_MAX = 2
+# Pause between two such searches, as a multiple of the time of one.
+TALLY_SEARCH_PAUSES = 50
 # How far the times of files may be behind the clock.
 FILE_CLOCK_LAG_NS = 20_000_000

@@ -9,6 +9,7 @@ import re
 import sys
 from collections import deque
 from itertools import islice
+from time import monotonic as _monotonic
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -83,23 +84,33 @@ class Tallies:
 
     def __init__(self, runner: Any) -> None:
         self.runner = runner
+        self.lists: list[list[object]] = []
+        self.next_search, self.is_complete = 0.0, False
         # By their ids. The lists are kept, so that no other object gets one of those.
         self.lengths: dict[int, tuple[list[object], int]] = {}
         self.surplus: list[tuple[list[object], int, object]] = []
         # The test in flight, if this is its check and another attempt has its entries already.
         self.checked: pytest.Item | None = None
 
-    def lists(self) -> Iterable[list[object]]:
-        # A session of its own reports only what it has run itself.
-        return () if self.runner.is_whole else lists_of(self.runner.session)
+    def search(self) -> None:
+        began = _monotonic()
+        self.lists = [*lists_of(self.runner.session)]
+        self.next_search = began + (_monotonic() - began) * limits.TALLY_SEARCH_PAUSES
 
     def begin(self, checked: pytest.Item | None = None) -> None:
-        self.checked, self.lengths = checked, {id(each): (each, len(each)) for each in self.lists()}
+        # A session of its own reports only what it has run itself. With many checks, most use the lists that are known.
+        self.is_complete = not self.runner.is_whole and _monotonic() >= self.next_search
+        if self.is_complete:
+            self.search()
+        self.checked, self.lengths = checked, {id(each): (each, len(each)) for each in self.lists}
 
     def end(self, tests: list[pytest.Item]) -> None:
         """What these have added since `begin` does not count."""
         names = {name for test in tests for name in (test.nodeid, test.name, getattr(test, "originalname", test.name))}
-        for each in self.lists():
+        if self.is_complete:
+            # Then the lists that it finds now are new.
+            self.search()
+        for each in self.lists:
             first = self.lengths.get(id(each), (each, 0))[1]
             self.surplus += [(each, index, entry) for index, entry in enumerate(each[first:], first) if is_about(entry, names)]
 

@@ -44,7 +44,9 @@ def watch(context: Context, config: pytest.Config | None = None) -> None:
     """Call when a runner begins. `config` is missing if it has not loaded the suite yet."""
     if not context.directory:
         return
-    with _file(os.path.join(context.directory, f"starts-{context.slot}"), "a+") as file:
+    starts = []
+    # On a full disk, the results say that their output is lost.
+    with contextlib.suppress(OSError), _file(os.path.join(context.directory, f"starts-{context.slot}"), "a+") as file:
         print(_time_ns(), file=file)
         file.seek(0)
         starts = [*map(int, file)]
@@ -79,22 +81,28 @@ class Successor:
 
     def note_event(self, event: str, arguments: tuple[Any, ...]) -> None:
         if event == "open":
-            self.note(path_in(arguments[0]), overwrites=bool(arguments[2] & os.O_TRUNC))
+            path, mode, flags = arguments
+            # With a mode, PyPy's flags are wrong.
+            overwrites = "w" in mode if type(mode) is str else bool(flags & os.O_TRUNC)
         elif event == "os.rename":
-            self.note(path_in(arguments[1]), overwrites=True)
+            path, overwrites = arguments[1], True
+        else:
+            return
+        # The suite's own call meets the same error next, or a test has mocked `os`.
+        with contextlib.suppress(OSError, TypeError, ValueError):
+            if self.name.search(path := path_in(path)):
+                self.note(os.path.abspath(path), overwrites)
 
     def note(self, path: str, overwrites: bool) -> None:
         """A process that has read the file before takes care of its contents."""
-        if not self.name.search(path) or (path := os.path.abspath(path)) in self.seen:
-            return
+        is_first_use = path not in self.seen
         self.seen.add(path)
-        # The suite's own call meets the same error next.
-        with contextlib.suppress(OSError, ValueError):
-            if overwrites and (status := _stat(path)).st_size and status.st_mtime_ns in self.earlier_ns and is_for_session(sys._getframe()):
-                new_path = self.name.sub(self.new_name, path)
-                _rename(path, new_path)
-                with _file(os.path.join(self.directory, RENAMED), "ab") as file:
-                    file.write(os.fsencode(new_path) + b"\0")
+        status = _stat(path) if is_first_use and overwrites else None
+        if status and status.st_size and status.st_mtime_ns in self.earlier_ns and is_for_session(sys._getframe()):
+            new_path = self.name.sub(self.new_name, path)
+            _rename(path, new_path)
+            with _file(os.path.join(self.directory, RENAMED), "ab") as file:
+                file.write(os.fsencode(new_path) + b"\0")
 
 
 def remove_once_joined(config: pytest.Config, directory: str) -> None:

@@ -118,3 +118,18 @@ def test_files_of_single_tests_and_files_that_were_opened_before_keep_their_name
         print(1, file={opening})
     """
     assert sorted(path.name for path in checked(conftest).glob("*.txt")) == ["gw0.txt", "gw1.txt"]
+
+
+def test_many_checks_do_not_search_a_large_suite_each_time(suite, keeper):
+    conftest = """
+    import sys
+    MODULES = {number: {} for number in range(20_000)}
+    def count(frame, event, _):
+        if event == "call" and frame.f_code.co_name == "lists_of": SEARCHES.add(frame)
+    SEARCHES = set()
+    def pytest_runtest_logfinish(): sys.setprofile(count)
+    """
+    tests = "import pytest, conftest\n@pytest.mark.parametrize('n', range(40))\ndef test_each(n): assert len(conftest.SEARCHES) < 20"
+    suite(conftest=conftest, test_a=tests)
+    names = keeper.load(env=LOCAL)
+    assert {result["outcome"] for result in keeper.fork(0, 2).run(*names, in_order=True)} == {"passed"}
