@@ -70,7 +70,8 @@ run: tests may have changed either.
 
     child.py        turns a process into the runner of a slot
     nodes.py        what the hooks of pytest-xdist are shown of a worker
-    roles.py        what the suite's first hooks are told of workers, and what those inherit
+    roles.py        what the suite's first hooks are told of workers
+    inheritance.py  ... and which variables those inherit
     worker_files.py keeps the files of earlier processes with the same worker name
     exits.py        ... and which exit handlers it takes over
     native.py       ... also of compiled libraries

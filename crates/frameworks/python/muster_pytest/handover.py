@@ -10,7 +10,7 @@ from collections import deque
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import child, environment, journal, limits
+from muster_pytest import child, inheritance, journal, limits
 from muster_pytest.inputs import KEY, Input
 
 if TYPE_CHECKING:
@@ -20,14 +20,11 @@ if TYPE_CHECKING:
     from muster_pytest.listing import Listing
     from muster_pytest.wire import Connection
 
-    # None removes a variable of the environment.
-    Variables = dict[bytes, bytes | None]
-
 # What a runner needs before it loads the suite, and afterwards.
 WORKERS, TESTS = "handover", "handover-tests"
 
 
-def prepare_workers(config: pytest.Config, context: Context, inherited: Variables | None, has_asked: bool) -> bool:
+def prepare_workers(config: pytest.Config, context: Context, inherited: inheritance.Inherited | None, has_asked: bool) -> bool:
     """False if a hook fails that plain pytest would not call. With `-n`, the user `has_asked` for workers.
 
     `inherited` is None if workers are forked.
@@ -46,20 +43,19 @@ def prepare_workers(config: pytest.Config, context: Context, inherited: Variable
     return True
 
 
-def leave_workers(config: pytest.Config, context: Context, inherited: Variables) -> None:
+def leave_workers(config: pytest.Config, context: Context, inherited: inheritance.Inherited) -> None:
     if not context.directory:
         return
     inputs = []
     for slot in range(context.slots):
         context.slot = slot
         inputs.append(child.worker_input(config, context))
-    write(context, WORKERS, {"inputs": inputs, "basetemp": str(context.basetemp or ""), "variables": inherited})
+    write(context, WORKERS, {"inputs": inputs, "basetemp": str(context.basetemp or ""), "variables": tuple(inherited)})
 
 
 def inherit_variables(context: Context) -> None:
     """Call in a runner, before it loads anything."""
-    variables: Variables = read(context, WORKERS).get("variables", {})
-    environment.set_variables([(os.fsdecode(name), None if value is None else os.fsdecode(value)) for name, value in variables.items()])
+    inheritance.take(*read(context, WORKERS).get("variables", ({}, False)))
 
 
 def leave_tests(config: pytest.Config, context: Context, names: list[str]) -> None:

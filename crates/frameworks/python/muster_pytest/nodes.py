@@ -14,6 +14,9 @@ if TYPE_CHECKING:
 class Lacking(AttributeError):
     """A hook needs something that only pytest-xdist has."""
 
+    def __repr__(self) -> str:
+        return str(self)
+
 
 class Part:
     def __getattr__(self, name: str) -> Any:

@@ -18,6 +18,7 @@ from muster_pytest import (
     options,
     together,
 )
+from muster_pytest.inheritance import Changes, Inherited
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -25,9 +26,6 @@ if TYPE_CHECKING:
     import pytest
 
     from muster_pytest.environment import Context, Watch
-
-# muster and pytest set these in each process.
-OWN_VARIABLES = (b"MUSTER_", b"PYTEST_XDIST_", b"PYTEST_VERSION", b"COV_CORE_", b"COVERAGE_FILE")
 
 
 class Role:
@@ -37,7 +35,7 @@ class Role:
         self.workers = 0
         # The first hook that was told so, and the first that has asked in vain at the start of the session.
         self.told = self.untold = ""
-        self.variables = Variables()
+        self.variables = Changes()
 
     def start(self, config: pytest.Config) -> None:
         """Call before plugins are configured."""
@@ -56,6 +54,7 @@ class Role:
         self.workers = 0
         vars(config.pluginmanager).pop("get_plugin", None)
         self.variables.note()
+        vars(os.environ).pop("setdefault", None)
 
     def answer(self, name: str, value: object, frame: FrameType | None) -> object:
         code = anew.hook_above(frame)
@@ -86,22 +85,7 @@ class Role:
             self.context.slots = self.context.runners_max = 1
         return is_needed
 
-    def inherited(self) -> dict[bytes, bytes | None]:
-        """In a suite that knows nothing of workers, each process must make its own values, such as a temporary directory."""
-        return self.variables.changes if self.wishes.processes or self.watch.asks_for_worker else {}
-
-
-class Variables:
-    """What the controller has changed in its environment. Workers of pytest-xdist inherit that, but not what collecting changes."""
-
-    def __init__(self) -> None:
-        self.before = dict(os.environb)
-        self.changes: dict[bytes, bytes | None] = {}
-
-    def skip(self) -> None:
-        self.before = dict(os.environb)
-
-    def note(self) -> None:
-        before, now = self.before, dict(os.environb)
-        names = (name for name in {*before, *now} if before.get(name) != now.get(name) and not name.startswith(OWN_VARIABLES))
-        self.changes.update({name: now.get(name) for name in names})
+    def inherited(self) -> Inherited:
+        """In a suite that was not written for pytest-xdist, each process must make its own values, such as a temporary directory."""
+        is_for_xdist = self.watch.asks_for_worker and not any(reader.endswith("MUSTER_SLOT") for reader in self.watch.readers)
+        return Inherited(self.variables.values if self.wishes.processes or is_for_xdist else {}, not self.wishes.processes)

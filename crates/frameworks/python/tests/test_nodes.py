@@ -44,7 +44,7 @@ def pytest_testnodedown(node): note(node, "down")
 def test_an_error_about_the_beginning_of_a_worker_is_only_shown(suite, keeper):
     suite(conftest="def pytest_testnodeready(node): node.channel.send(1)", test_a=TESTS)
     code, printed = keeper.share(slots=1)
-    assert code == 0 and "ignored an error of pytest_testnodeready for gw0: Lacking(\"muster's node has no attribute 'channel'" in printed
+    assert code == 0 and "ignored an error of pytest_testnodeready for gw0: muster's node has no attribute 'channel'" in printed
 
 
 @LOADS

@@ -70,3 +70,18 @@ def test_a_suite_that_knows_no_workers_makes_its_own_variables(suite, keeper):
     suite(conftest=conftest, test_a=TESTS.format("os.environ['DATA'] == __import__('conftest').MADE"))
     keeper.share(env=LOCAL)
     assert outcomes(keeper) == ["passed", "passed"]
+
+
+@pytest.mark.parametrize(
+    ("setting", "arguments", "expected"),
+    [
+        ("os.environ.setdefault('NAME', os.environ.get('PYTEST_XDIST_WORKER', 'main'))", (), "os.environ['PYTEST_XDIST_WORKER']"),
+        ("os.environ.setdefault('NAME', os.environ.get('PYTEST_XDIST_WORKER', 'main'))", WORKERS, "'main'"),
+        ("os.environ['NAME'] = os.environ.get('NAME') or os.environ.get('MUSTER_SLOT', 'main')", (), "os.environ['MUSTER_SLOT']"),
+    ],
+)
+def test_only_with_n_a_default_of_the_controller_wins(suite, keeper, setting, arguments, expected):
+    condition = f"os.environ['NAME'] == {expected} and 'setdefault' not in vars(os.environ)"
+    suite(conftest=f"import os\n{setting}", test_a=TESTS.format(condition))
+    keeper.share(*arguments, env=LOCAL)
+    assert outcomes(keeper) == ["passed", "passed"]
