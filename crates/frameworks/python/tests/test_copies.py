@@ -63,7 +63,7 @@ def test_setup_that_waits_for_ever_gives_way(suite, keeper):
 RACE = """
 import os, pytest
 def pytest_configure(config):
-    limits = config.pluginmanager.get_plugin("muster").greet.__globals__["copies"].limits
+    limits = config.pluginmanager.get_plugin("muster").greet.__globals__["shared_setups"].copies.limits
     limits.COPY_FIRST_WAIT_MS = limits.COPY_HEAD_START_MS = 600_000
 def pytest_runtest_setup(item):
     if item.name == "test_0": open("gate").read()
