@@ -30,4 +30,4 @@ old=$homes/old-plugins
 "$old/bin/python" -m pip --quiet --disable-pip-version-check install pytest==7.4.4 pytest-xdist==3.3.1 pytest-cov==4.1.0 \
     coverage==6.5.0 allure-pytest==2.9.45
 "$old/bin/python" -m pytest -q -p no:cacheprovider -p xdist -n 2 test_plugins.py test_reporters.py test_bundle.py \
-    -k 'coverage or measurement or allure'
+    test_parts_of_workers.py test_roles.py -k 'coverage or measurement or allure or service or parts_of_workers or roles'

@@ -20,7 +20,8 @@ def package_of(hook: HookImpl) -> str:
 
 
 def hooks(config: pytest.Config) -> list[HookImpl]:
-    callers = [caller for name, caller in vars(config.hook).items() if name.startswith("pytest_")]
+    # Before pytest 9, `config.hook` is a proxy that has only those used so far.
+    callers = vars(config.pluginmanager.hook).values()
     return [hook for caller in callers for hook in caller.get_hookimpls() if package_of(hook) in PACKAGES]
 
 

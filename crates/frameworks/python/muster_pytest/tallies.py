@@ -53,6 +53,11 @@ def module_of(value: Any) -> str:
     return str(state.space_of(value if issubclass(type(value), type) else type(value)).get("__module__"))
 
 
+def session_fixtures(session: pytest.Session) -> list[Any]:
+    """Those that are set up."""
+    return [fixture for _, fixture in records.fixtures(session.items) if fixture.scope == "session" and fixture.cached_result]
+
+
 def lists_of(session: pytest.Session) -> Iterator[list[object]]:
     """Those of the suite's hooks and session fixtures, and of installed plugins that sum up."""
     config = session.config
@@ -63,8 +68,7 @@ def lists_of(session: pytest.Session) -> Iterator[list[object]]:
         is_own = state.is_own_module(value if type(value) is ModuleType else sys.modules.get(module))
         return is_own or module.partition(".")[0] in packages
 
-    results = (definition.cached_result for _, definition in records.fixtures(session.items) if definition.scope == "session")
-    values = (result[0] for result in results if result)
+    values = (fixture.cached_result[0] for fixture in session_fixtures(session))
     roots: list[Any] = [*config.pluginmanager.get_plugins(), *values, vars(config), vars(session), config.stash._storage]
     waiting = deque((root, 0) for root in roots)
     seen: set[int] = set()
@@ -115,11 +119,11 @@ class Tallies:
             self.surplus += [(each, index, entry) for index, entry in enumerate(each[first:], first) if is_about(entry, names)]
 
     def end_repeats(self, tests: list[pytest.Item]) -> None:
+        is_first = not self.surplus
         self.end(tests)
-        session = self.runner.session
-        if self.surplus and session in session._setupstate.stack:
-            # It runs before the teardowns of session fixtures, which may write their lists.
-            session.addfinalizer(self.drop)
+        # Their teardowns may write the lists.
+        for fixture in session_fixtures(self.runner.session) if is_first and self.surplus else ():
+            fixture.addfinalizer(self.drop)
 
     def end_check(self) -> None:
         """Call after each test. A check that passes is news, so its entries stay."""
