@@ -26,7 +26,7 @@ def pytest_configure_node(node):
 
 
 @LOADS
-def test_each_worker_is_configured_once_and_begins_before_its_end(suite, keeper, load):
+def test_worker_begins_once_and_before_its_end(suite, keeper, load):
     conftest = """
 def note(node, *words):
     with open(node.gateway.id, "a") as file: print(*words, file=file)
@@ -41,7 +41,7 @@ def pytest_testnodedown(node): note(node, "down")
         assert (folder / name).read_text() == "configured\nready\ntest_a.py::test_0 test_a.py::test_1\ndown\n"
 
 
-def test_an_error_about_the_beginning_of_a_worker_is_only_shown(suite, keeper):
+def test_error_in_testnodeready_is_only_shown(suite, keeper):
     suite(conftest="def pytest_testnodeready(node): node.channel.send(1)", test_a=TESTS)
     code, printed = keeper.share(slots=1)
     assert code == 0 and "ignored an error of pytest_testnodeready for gw0: muster's node has no attribute 'channel'" in printed
@@ -49,20 +49,20 @@ def test_an_error_about_the_beginning_of_a_worker_is_only_shown(suite, keeper):
 
 @LOADS
 @pytest.mark.parametrize(("body", "arguments"), [("1 / 0", []), ("node.gateway.remote_exec('pass')", ["-n2"])])
-def test_suite_stays_in_one_process_if_no_worker_can_be_configured(suite, keeper, load, body, arguments):
+def test_failed_configure_node_means_one_process(suite, keeper, load, body, arguments):
     suite(conftest=f"{load}def pytest_configure_node(node): {body}", test_a=TESTS)
     runner = keeper.run_all(*arguments, env=TWO)
     assert [result["outcome"] for result in runner.results.values()] == ["passed", "passed"]
     assert "tests stayed in one process, because pytest_configure_node failed" in keeper.finish()[1]
 
 
-def test_with_n_an_error_of_the_hook_counts_as_in_xdist(suite, keeper):
+def test_with_n_failed_configure_node_counts(suite, keeper):
     suite(conftest="def pytest_configure_node(node): 1 / 0", test_a=TESTS)
     keeper.load("-n2", env=TWO)
     assert keeper.process.wait(30) == pytest.ExitCode.INTERNAL_ERROR
 
 
-def test_trying_a_plugin_as_a_worker_spares_the_connections_of_the_controller(suite, keeper, installed):
+def test_trial_fork_spares_connections(suite, keeper, installed):
     installed(
         "talking",
         """
@@ -93,7 +93,7 @@ def test_last_hooks_see_what_they_see_with_xdist(suite, keeper):
     assert keeper.share(env=TWO) == (0, "exitstatus number shouldfail shouldstop\n" * 2 + "workers: 2 True\n")
 
 
-def test_a_plugin_that_wraps_the_loop_of_each_worker_is_not_forked(suite, keeper, installed):
+def test_plugin_around_the_loop_is_not_forked(suite, keeper, installed):
     installed(
         "timing",
         """

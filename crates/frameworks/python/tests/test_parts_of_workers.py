@@ -80,7 +80,7 @@ def test_a_check_that_passes_is_added(checked):
     assert counts(checked(BY_NAME + GLOBAL + BY_OUTPUT, "os.environ.get('READY')")) == [1, 1, 2]
 
 
-def test_the_checked_test_still_finds_the_entries_of_earlier_ones(checked, keeper):
+def test_checked_test_finds_earlier_entries(checked, keeper):
     checked(BY_NAME + GLOBAL + BY_OUTPUT, "__import__('conftest').ROWS == ['test_0', 'test_1']")
     assert keeper.runners[-1].results["test_a.py::test_2"]["outcome"] == "passed"
 
@@ -90,14 +90,14 @@ def test_entries_that_name_no_test_stay(checked):
 
 
 @pytest.mark.parametrize("writing", [GLOBAL + BY_HOOK, BY_FIXTURE], ids=["hook", "fixture"])
-def test_a_later_process_of_a_slot_keeps_the_file_of_the_first(checked, writing):
+def test_later_process_keeps_the_first_file(checked, writing):
     folder = checked(BY_NAME + writing + JOINING)
     assert counts(folder) == [1, 1, 1]
     # The next run would join a file that is left.
     assert sorted(path.name for path in folder.glob("part-*")) == ["part-gw0", "part-gw1"]
 
 
-def test_a_file_that_nobody_joins_stays_under_a_new_name(checked):
+def test_unjoined_file_stays_under_a_new_name(checked):
     conftest = """
     import logging, os
     def pytest_configure(config):
@@ -109,7 +109,7 @@ def test_a_file_that_nobody_joins_stays_under_a_new_name(checked):
 
 
 @pytest.mark.parametrize(("scope", "opening"), [("function", "open(name, 'w')"), ("session", "open(name, 'a') and open(name, 'w')")])
-def test_files_of_single_tests_and_files_that_were_opened_before_keep_their_names(checked, scope, opening):
+def test_other_files_keep_their_names(checked, scope, opening):
     conftest = f"""
     import pytest
     @pytest.fixture(scope="{scope}", autouse=True)
@@ -120,7 +120,7 @@ def test_files_of_single_tests_and_files_that_were_opened_before_keep_their_name
     assert sorted(path.name for path in checked(conftest).glob("*.txt")) == ["gw0.txt", "gw1.txt"]
 
 
-def test_many_checks_do_not_search_a_large_suite_each_time(suite, keeper):
+def test_many_checks_share_a_search(suite, keeper):
     conftest = """
     import sys
     MODULES = {number: {} for number in range(20_000)}

@@ -162,7 +162,7 @@ def pytest_configure(config): config.pluginmanager.register(Writer())
 """
 
 
-def test_a_plugin_that_only_takes_reports_gets_each_once(suite, keeper, installed):
+def test_taker_of_reports_gets_each_once(suite, keeper, installed):
     installed("stream", STREAM)
     folder = suite(test_a=TESTS.format(False))
     run_with_check(keeper, "-p", "stream")
@@ -170,7 +170,7 @@ def test_a_plugin_that_only_takes_reports_gets_each_once(suite, keeper, installe
     assert (folder / "stream").read_text().split() == ["test_0", "test_1", "end"]
 
 
-def test_a_plugin_that_steers_gets_reports_where_tests_run(suite, keeper, installed):
+def test_steering_plugin_runs_with_the_tests(suite, keeper, installed):
     plugin = "def pytest_sessionstart(session): globals().update(SESSION=session)\n"
     plugin += "def pytest_runtest_logreport(): SESSION.shouldstop = 'enough'"
     installed("strict", plugin)

@@ -21,14 +21,14 @@ def outcomes(keeper):
 @pytest.mark.parametrize(
     ("question", "answers"), [*zip(QUESTIONS, [("load", "no"), (True, False)]), ("config.getoption('-n')", (2, None))]
 )
-def test_with_n_the_session_starts_once_as_a_controller(suite, keeper, question, answers):
+def test_with_n_session_starts_as_controller(suite, keeper, question, answers):
     folder = suite(conftest=STARTING.format(question), test_a=TESTS.format(True))
     keeper.share(*WORKERS, env=LOCAL)
     assert (folder / "starts").read_text().splitlines() == [f"False {answers[0]}", *[f"True {answers[1]}"] * 2]
 
 
 @pytest.mark.parametrize("question", QUESTIONS)
-def test_without_n_a_session_that_has_asked_stays_in_one_process(suite, keeper, question):
+def test_without_n_asking_means_one_process(suite, keeper, question):
     folder = suite(conftest=STARTING.format(question), test_a=TESTS.format(True))
     keeper.run_all(env=LOCAL)
     assert "was told that there are no workers" in keeper.said("header")["one_process"]
@@ -36,7 +36,7 @@ def test_without_n_a_session_that_has_asked_stays_in_one_process(suite, keeper, 
 
 
 @pytest.mark.parametrize(("arguments", "slots"), [(["-n2"], "1"), (["-n0"], "2"), (["-n2", "--stepwise"], "2")])
-def test_a_session_that_will_have_no_workers_is_told_so(suite, keeper, arguments, slots):
+def test_session_without_workers_is_told_so(suite, keeper, arguments, slots):
     folder = suite(conftest=STARTING.format("config.getoption('-n')"), test_a=TESTS.format(True))
     keeper.run_all(*arguments, env={**LOCAL, "MUSTER_SLOTS": slots})
     assert (folder / "starts").read_text().split() in (["False", "None"], ["False", "0"])
@@ -56,7 +56,7 @@ def test_a_controller_runs_no_test_itself(suite, keeper):
         "os.environ.get('PYTEST_XDIST_WORKER')\ndef pytest_xdist_setupnodes(): prepare()",
     ],
 )
-def test_workers_inherit_the_variables_of_the_controller(suite, keeper, monkeypatch, hook):
+def test_workers_inherit_variables(suite, keeper, monkeypatch, hook):
     monkeypatch.setenv("OLD", "1")
     conftest = f"import os\ndef prepare():\n    os.environ['URL'] = 'db\\udcff'\n    del os.environ['OLD']\n{hook}"
     tests = TESTS.format("os.environ['URL'] == 'db\\udcff' and 'OLD' not in os.environ and IS_FIRST")
@@ -65,7 +65,7 @@ def test_workers_inherit_the_variables_of_the_controller(suite, keeper, monkeypa
     assert outcomes(keeper) == ["passed", "passed"]
 
 
-def test_a_suite_that_knows_no_workers_makes_its_own_variables(suite, keeper):
+def test_unaware_suite_makes_its_own_variables(suite, keeper):
     conftest = "import os, tempfile\nMADE = tempfile.mkdtemp(dir='.')\nos.environ.setdefault('DATA', MADE)"
     suite(conftest=conftest, test_a=TESTS.format("os.environ['DATA'] == __import__('conftest').MADE"))
     keeper.share(env=LOCAL)

@@ -179,7 +179,7 @@ def test_methods_of_a_next_test_that_never_comes_find_nothing(suite, keeper):
     assert runner.until("result")["outcome"] == "passed"
 
 
-def test_a_hook_that_asks_before_the_test_learns_the_next_one(ran):
+def test_next_test_is_known_before_the_setup(ran):
     runner = ran(
         conftest="""
         import pytest
