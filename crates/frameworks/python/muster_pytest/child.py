@@ -81,7 +81,7 @@ def identity(config, context):
     return {
         "workerid": f"gw{context.slot}",
         "workercount": context.slots,
-        "testrunuid": context.run,
+        "testrunuid": context.uid,
         "mainargv": list(sys.argv),
         **measure.identify(config),
     }

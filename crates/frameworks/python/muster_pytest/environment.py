@@ -3,6 +3,7 @@
 import atexit
 import functools
 import os
+import random
 import sys
 import tempfile
 import uuid
@@ -62,6 +63,8 @@ class Context:
         self.stdio = given.get("MUSTER_RUNNER_STDIO", "")
         self.collect = given.get("MUSTER_COLLECT_SOCKET", "")
         self.run = given.get("MUSTER_RUN_ID") or "muster"
+        # Suites put it into names of databases, so it has the form of pytest-xdist's.
+        self.uid = uuid.UUID(int=random.Random(os.fsencode(self.run)).getrandbits(128), version=4).hex
         self.slot = int(given.get("MUSTER_SLOT") or 0)
         self.slots = int(given.get("MUSTER_SLOTS") or 1)
         # Nobody has chosen that number, so the suite may.
@@ -121,8 +124,15 @@ def give_slot(context):
     """The variables by which a test knows its slot: muster's, and those of pytest-xdist that suites already use."""
     os.environ["PYTEST_XDIST_WORKER"] = f"gw{context.slot}"
     os.environ["PYTEST_XDIST_WORKER_COUNT"] = str(context.slots)
-    os.environ["PYTEST_XDIST_TESTRUNUID"] = context.run
+    os.environ["PYTEST_XDIST_TESTRUNUID"] = context.uid
     give_place(context)
+
+
+def follow_uid(context: Context, option: object) -> None:
+    """`--testrunuid` replaces the one that is made from the run's id."""
+    context.uid = getattr(option, "testrunuid", None) or context.uid
+    if context.role == "runner":
+        os.environ["PYTEST_XDIST_TESTRUNUID"] = context.uid
 
 
 def set_variables(variables: "list[tuple[str, str | None]]") -> None:

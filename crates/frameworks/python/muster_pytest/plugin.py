@@ -91,6 +91,7 @@ class Plugin:
     def pytest_load_initial_conftests(self, early_config, parser):
         known = early_config.known_args_namespace
         options.neutralise_distribution(early_config, known, self.wishes)
+        environment.follow_uid(self.context, known)
         self.twins.follow_options(early_config)
         self.drivers.places.names.project = str(early_config.rootpath)
         if self.context.role == "collect":

@@ -19,12 +19,12 @@ def test_runners_are_children_of_the_keeper_and_lead_their_groups(suite, keeper)
 def test_a_runner_knows_its_slot_as_an_xdist_worker_would(suite, keeper):
     suite(
         test_a="""
-        import os
+        import os, uuid
         def test_0(request, worker_id, testrun_uid):
             env = os.environ
             assert (env["MUSTER_SLOT"], env["MUSTER_SLOTS"]) == ("2", "3")
             assert (env["PYTEST_XDIST_WORKER"], env["PYTEST_XDIST_WORKER_COUNT"]) == ("gw2", "3")
-            assert env["PYTEST_XDIST_TESTRUNUID"] == testrun_uid == "run-1"
+            assert env["PYTEST_XDIST_TESTRUNUID"] == testrun_uid == uuid.UUID(testrun_uid).hex
             assert env["MUSTER_COOKIE"] == "cookie-1"
             assert worker_id == request.config.workerinput["workerid"] == "gw2"
             assert request.config.workeroutput == {}

@@ -1,5 +1,7 @@
 """What the controller's hooks of pytest-xdist are shown of workers, and what happens if they fail."""
 
+import uuid
+
 import pytest
 
 TESTS = "def test_0(): pass\ndef test_1(): pass\n"
@@ -18,7 +20,8 @@ def pytest_configure_node(node):
     tests = """
     import pytest
     @pytest.mark.parametrize("number", range(2))
-    def test_each(number, pytestconfig, worker_id): assert pytestconfig.workerinput["seen"] == [worker_id, True, None, 2, "run-1", False]
+    def test_each(number, pytestconfig, worker_id, testrun_uid):
+        assert pytestconfig.workerinput["seen"] == [worker_id, True, None, 2, testrun_uid, False]
     """
     suite(conftest=load + conftest, test_a=tests)
     keeper.share(env=TWO)
@@ -120,3 +123,21 @@ def test_with_n_a_quick_suite_still_gets_workers(suite, keeper, load, history):
     suite(conftest=load, test_a=TESTS)
     keeper.load("-n2", "-k", "test", env={**TWO, **history})
     assert not keeper.ready().get("whole")
+
+
+@LOADS
+@pytest.mark.parametrize("given", ["", "nightly"])
+def test_workers_share_the_uid_of_the_run(suite, keeper, load, given):
+    pytest.importorskip("xdist")
+    tests = """
+    import os, pathlib, pytest
+    @pytest.mark.parametrize("number", range(2))
+    def test_each(number, testrun_uid):
+        assert testrun_uid == os.environ["PYTEST_XDIST_TESTRUNUID"]
+        pathlib.Path(f"{number}.uid").write_text(testrun_uid)
+    """
+    folder = suite(conftest=load, test_a=tests)
+    keeper.share("-p", "xdist", *(["--testrunuid", given] if given else []), env=TWO)
+    assert [result["outcome"] for result in keeper.results.values()] == ["passed", "passed"]
+    (uid,) = {(folder / f"{number}.uid").read_text() for number in range(2)}
+    assert uid == (given or uuid.UUID(uid).hex)
