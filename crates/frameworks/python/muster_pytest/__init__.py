@@ -140,6 +140,7 @@ run: tests may have changed either.
 
     journal.py      what runners leave to the template
     warned.py       ... such as warnings, which often repeat
+    logged.py       ... of reports that change later
     beside.py       ... of what plugins keep beside a report
     replay.py       the template gives pytest what runners left
     unpickling.py   ... with objects that may be hard to make again

@@ -8,7 +8,7 @@ from collections import deque
 import pytest
 
 from muster_pytest import capture, contacts, editable, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing
-from muster_pytest import usage, wire
+from muster_pytest import logged, usage, wire
 from muster_pytest.added import Added
 from muster_pytest.artifacts import Screenshots
 from muster_pytest.attempts import Allure
@@ -466,7 +466,7 @@ class Runner:
     # Called by the hooks.
 
     def note_report(self, report):
-        self.reports.append(report)
+        self.reports.append(logged.to_keep(self, report))
         if self.item is not None:
             self.setups.tell_keeper(self.connection)
         self.databases.look_for_files()

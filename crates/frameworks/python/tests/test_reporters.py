@@ -99,6 +99,18 @@ def test_pytest_retry_names_what_it_has_retried(suite, keeper):
     assert keeper.finish()[1].count("test_0 passed on attempt 2") == 1
 
 
+def test_retried_attempt_is_no_second_pass(suite, keeper):
+    pytest.importorskip("pytest_retry")
+    conftest = """
+def pytest_terminal_summary(terminalreporter):
+    print([len(terminalreporter.stats.get(outcome, ())) for outcome in ("retried", "passed")])
+"""
+    suite(conftest=conftest, test_a="ANSWERS = [True, False]\ndef test_0(): assert ANSWERS.pop()")
+    runner = keeper.run_all("-p", "pytest-retry", "--retries=1")
+    assert runner.results["test_a.py::test_0"]["outcome"] == "passed"
+    assert "[1, 1]" in keeper.finish()[1]
+
+
 def test_a_service_misses_repeated_tests(suite, keeper, installed):
     installed(
         "ddtrace",

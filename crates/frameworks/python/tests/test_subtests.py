@@ -54,6 +54,26 @@ def test_failed_subtests_fail_their_test(suite, keeper, monkeypatch, conftest):
 
 
 @needs_subtests
+def test_teardown_knows_of_failed_subtests(suite, keeper):
+    conftest = """
+import pathlib, pytest
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    item.report = yield
+    return item.report
+@pytest.fixture(autouse=True)
+def screenshot(request):
+    yield
+    if request.node.report.failed: pathlib.Path(request.node.name + ".png").touch()
+"""
+    tests = "def test_bad(subtests):\n    with subtests.test(): assert False\ndef test_good(subtests):\n    with subtests.test(): pass\n"
+    folder = suite(test_a=tests, conftest=conftest)
+    runner = keeper.run_all()
+    assert [path.name for path in folder.glob("*.png")] == ["test_bad.png"]
+    assert runner.results["test_a.py::test_bad"]["message"] == "assert False"
+
+
+@needs_subtests
 def test_a_retry_forgets_failed_subtests(suite, keeper):
     suite(test_a="runs = []\ndef test_0(subtests):\n    runs.append(1)\n    with subtests.test(): assert len(runs) > 1\n")
     (name,) = keeper.load()
