@@ -225,6 +225,16 @@ fn plugin_can_set_the_exit_code_to_zero() {
 }
 
 #[test]
+fn exit_code_zero_covers_a_failure_of_the_end() {
+    let conftest = "def pytest_sessionfinish(session):\n    session.testsfailed += 1\n    session.exitstatus = 0\n";
+    let tests = "def test_fails(): assert False\ndef test_passes(): pass\n";
+    for slots in ["1", "2"] {
+        let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
+        suite.muster(&["--slots", slots]).exits(0).says("a plugin set pytest's exit code to 0");
+    }
+}
+
+#[test]
 fn session_without_tests_has_its_end() {
     let conftest = "def pytest_unconfigure(): open('ended', 'w').write('yes')";
     for (tests, code) in [("", 4), ("import missing", 2)] {

@@ -177,7 +177,9 @@ class Template:
         counted = 0 < self.session.testsfailed <= self.failures_told
         if code == FORGIVEN:
             return 1
-        if (self.exited_well or (code == 0 and counted)) and self.context.only_worker and self.context.failures_max is not None:
+        # A plugin may have added a failure of its own, as pytest-cov does at its limit.
+        is_forgiven = code == 0 and self.session.testsfailed > 0 and self.failures_told > 0
+        if (self.exited_well or is_forgiven) and self.context.only_worker and self.context.failures_max is not None:
             return FORGIVEN
         # 2: an option such as --stepwise has ended the session because of them.
         return 0 if counted and (code == 1 or (code == 2 and self.session.shouldstop)) else code
