@@ -71,6 +71,25 @@ fn only_wanted_files_come_back() {
 }
 
 #[test]
+fn tests_find_the_directories_that_they_write_to() {
+    let tests = "
+def test_a():
+    assert os.listdir('logs') == [] and not os.path.exists('downloads')
+    for name in ('logs/a.log', 'uploads/a.png', 'prepared/a'): Path(name).write_text('new')
+";
+    let Some(rig) = Rig::new(1, tests) else { return };
+    rig.write(".gitignore", "*.log\ndownloads/\n");
+    rig.write("muster.toml", "[workspace]\nprepare = 'mkdir prepared'");
+    rig.write("logs/old.log", "old");
+    rig.write("downloads/model", "old");
+    for name in ["uploads", "prepared"] {
+        std::fs::create_dir(rig.sandbox.path("project").join(name)).expect("writable");
+    }
+    rig.run("--fetch uploads").exits(0).says("1 passed");
+    assert_eq!(rig.read("uploads/a.png").as_deref(), Some("new"));
+}
+
+#[test]
 fn rewritten_results_come_back() {
     let Some(rig) = Rig::new(1, WRITES) else { return };
     rig.write("expected", "old");

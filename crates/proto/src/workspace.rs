@@ -55,6 +55,7 @@ impl std::error::Error for WorkspaceError {}
 pub fn canonical(mut trees: Vec<WorkspaceTree>) -> Result<Workspace, WorkspaceError> {
     for tree in &mut trees {
         tree.entries.sort_by(|one, other| one.path.cmp(&other.path));
+        tree.directories.sort();
     }
     if let Some(others) = trees.get_mut(1..) {
         others.sort_by(|one, other| one.root.cmp(&other.root));
@@ -110,9 +111,11 @@ fn check(workspace: &Workspace) -> Result<(), WorkspaceError> {
         let trees = workspace.trees.len();
         return Err(WorkspaceError::TooMuch(format!("{trees} trees; from 1 to {WORKSPACE_TREES_MAX}")));
     }
-    let count: usize = workspace.trees.iter().map(|tree| tree.entries.len()).sum();
+    let count: usize = workspace.trees.iter().map(|tree| tree.entries.len() + tree.directories.len()).sum();
     if count > WORKSPACE_FILES_MAX {
-        return Err(WorkspaceError::TooMuch(format!("{count} files; {WORKSPACE_FILES_MAX} at most")));
+        return Err(WorkspaceError::TooMuch(format!(
+            "{count} files and empty directories; {WORKSPACE_FILES_MAX} at most"
+        )));
     }
     let bytes = files(workspace).fold(0u64, |sum, file| sum.saturating_add(file.bytes));
     if bytes > WORKSPACE_BYTES_MAX {
@@ -147,8 +150,11 @@ fn check_tree(tree: &WorkspaceTree) -> Result<(), WorkspaceError> {
     }
     // No path may lie below a file. Nor may it lie below a link, which would lead outside the tree.
     let above = |path: &[u8]| (0..path.len()).any(|at| path[at] == b'/' && seen.contains(&path[..at]));
-    match tree.entries.iter().find(|entry| above(&entry.path)) {
-        Some(entry) => Err(WorkspaceError::Order(text(&entry.path))),
+    if let Some(path) = tree.directories.iter().find(|path| !is_relative(path)) {
+        return Err(WorkspaceError::Path(text(path)));
+    }
+    match tree.entries.iter().map(|entry| &entry.path).chain(&tree.directories).find(|path| above(path)) {
+        Some(path) => Err(WorkspaceError::Order(text(path))),
         None => Ok(()),
     }
 }
@@ -196,7 +202,7 @@ mod tests {
     }
 
     fn tree(entries: Vec<WorkspaceEntry>) -> Vec<WorkspaceTree> {
-        vec![WorkspaceTree { root: Bytes::from_static(b"/home/a/p"), entries }]
+        vec![WorkspaceTree { root: Bytes::from_static(b"/home/a/p"), entries, directories: Vec::new() }]
     }
 
     #[test]
@@ -218,8 +224,17 @@ mod tests {
         assert_eq!(through, Err(WorkspaceError::Order("a/passwd".into())), "a link with something below it");
         for root in [&b"/"[..], b"", b"a", b"/a/../b"] {
             let root = Bytes::from_static(root);
-            let wrong = canonical(vec![WorkspaceTree { root: root.clone(), entries: Vec::new() }]);
+            let wrong = canonical(vec![WorkspaceTree { root: root.clone(), ..WorkspaceTree::default() }]);
             assert!(matches!(wrong, Err(WorkspaceError::Path(_))), "{root:?}");
+        }
+    }
+
+    #[test]
+    fn no_directory_lies_outside_the_root() {
+        for (path, is_valid) in [("b/c", true), ("../b", false), ("/b", false), ("a/b", false)] {
+            let mut trees = tree(vec![link(b"a", b"/etc")]);
+            trees[0].directories.push(path.into());
+            assert_eq!(canonical(trees).is_ok(), is_valid, "{path}");
         }
     }
 

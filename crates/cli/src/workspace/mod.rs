@@ -2,6 +2,7 @@
 //! cluster does not have yet.
 
 mod checkout;
+mod directories;
 mod git;
 mod ignored;
 mod list;
@@ -178,7 +179,9 @@ impl Plan {
         if !self.prepare.has_command() {
             notices.extend(ignored::add_generated(&self.root, &extra.imported, &mut listed));
         }
-        Ok((snapshot::take(&self.root, listed, &extra.built)?, notices))
+        let directories =
+            if self.is_revision { Vec::new() } else { directories::without_files(&self.root, &self.data, &listed) };
+        Ok((snapshot::take(&self.root, listed, &directories, &extra.built)?, notices))
     }
 }
 

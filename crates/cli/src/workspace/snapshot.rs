@@ -42,11 +42,16 @@ struct Found {
     meta: Metadata,
 }
 
-/// Reads the `listed` files, which are relative to `root`, and the `extra` ones. Blocks the thread.
+/// Reads the `listed` files and the `extra` ones. The former, and `directories`, are relative to `root`. Blocks the thread.
 ///
 /// # Errors
 /// Fails with exit code 5 and names the file that cannot be read, or the limit that is exceeded.
-pub(super) fn take(root: &Path, listed: BTreeSet<PathBuf>, extra: &[PathBuf]) -> Result<Snapshot, Failure> {
+pub(super) fn take(
+    root: &Path,
+    listed: BTreeSet<PathBuf>,
+    directories: &[PathBuf],
+    extra: &[PathBuf],
+) -> Result<Snapshot, Failure> {
     let mut roots = vec![root.to_owned()];
     let extra: &[PathBuf] = &extra.iter().map(|path| without_dots(path)).collect::<Vec<_>>();
     let mut all: BTreeMap<(usize, PathBuf), PathBuf> =
@@ -66,6 +71,7 @@ pub(super) fn take(root: &Path, listed: BTreeSet<PathBuf>, extra: &[PathBuf]) ->
         .iter()
         .map(|root| WorkspaceTree { root: root.as_os_str().as_bytes().to_vec().into(), ..Default::default() })
         .collect();
+    trees[0].directories = directories.iter().map(|below| below.as_os_str().as_bytes().to_vec().into()).collect();
     let mut contents = BTreeMap::new();
     for (found, what) in found.into_iter().zip(digests) {
         let path = found.below.as_os_str().as_bytes().to_vec().into();
@@ -213,7 +219,7 @@ mod tests {
     use super::*;
 
     fn take(root: &Path, data: &Path, extra: &[PathBuf]) -> Result<Snapshot, Failure> {
-        super::take(root, crate::workspace::list::files(root, data)?, extra)
+        super::take(root, crate::workspace::list::files(root, data)?, &[], extra)
     }
 
     #[test]

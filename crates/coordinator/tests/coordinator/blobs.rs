@@ -285,7 +285,7 @@ fn workspace_of(run: &str, contents: &[Vec<u8>]) -> (Vec<u8>, OpenRun) {
         WorkspaceEntry { path: format!("file-{nth}").into(), what: Some(what) }
     };
     let entries = contents.iter().enumerate().map(entry).collect();
-    let tree = WorkspaceTree { root: Bytes::from_static(b"/home/a/project"), entries };
+    let tree = WorkspaceTree { root: Bytes::from_static(b"/home/a/project"), entries, directories: Vec::new() };
     let manifest = workspace::canonical(vec![tree]).expect("canonical").encode_to_vec();
     let source = Source::Snapshot(digest_of(&manifest).to_field());
     let spec = WorkspaceSpec { root: Bytes::from_static(b"/home/a/project"), source: Some(source), prepare: None };

@@ -28,6 +28,8 @@ pub(crate) struct Made {
     pub(super) paths: Paths,
     /// Directories to remove with the run.
     places: Vec<Place>,
+    /// Directories of the project that have no files and are still to be made.
+    directories: Vec<Bytes>,
     /// Set for the tests of a framework, in a copy of the project.
     baseline: Option<Baseline>,
 }
@@ -60,6 +62,10 @@ pub(super) async fn make(workspaces: Arc<SharedWorkspaces>, order: &Order) -> Re
         },
         (done, _) => done,
     };
+    let done = match done {
+        Ok(()) => add_directories(&mut made).await,
+        failed => failed,
+    };
     match done.and_then(|()| Ok(interpreter::find(&order.context, &mut made.paths)?)) {
         Ok(()) => Ok(Made { baseline: baseline(&workspaces, order, &made).await, ..made }),
         Err(unmade) => {
@@ -67,6 +73,14 @@ pub(super) async fn make(workspaces: Arc<SharedWorkspaces>, order: &Order) -> Re
             Err(unmade)
         }
     }
+}
+
+/// Call after `prepare`, whose own `mkdir` would fail otherwise.
+async fn add_directories(made: &mut Made) -> Result<(), Unmade> {
+    let directories = std::mem::take(&mut made.directories);
+    let Some(project) = made.places.first().filter(|_| !directories.is_empty()) else { return Ok(()) };
+    let dir = project.path.clone();
+    blocking(move || tree::make_directories(&directories, &dir)).await.map_err(|error| error.to_string().into())
 }
 
 /// Without a baseline the tests can still run. Their client then finds no list of changes, and says so.
@@ -104,6 +118,7 @@ async fn snapshot(
         made.places.push(place);
     }
     made.paths = Paths::new(places);
+    made.directories.clone_from(&workspace.trees[0].directories);
     Ok(())
 }
 

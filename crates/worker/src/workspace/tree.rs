@@ -9,6 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{OpenOptionsExt, symlink};
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use muster_proto::blob::BlobDigest;
 use muster_proto::v1::workspace_entry::What;
 use muster_proto::v1::{WorkspaceEntry, WorkspaceFile, WorkspaceTree};
@@ -43,6 +44,19 @@ pub(super) fn write(cache: &Cache, tree: &WorkspaceTree, dir: &Path, stop: &Stop
         }
     }
     Ok(())
+}
+
+/// Makes the directories that have no files. Leaves alone what `prepare` has put in their place. Blocks.
+///
+/// # Errors
+/// Names the directory that cannot be made.
+pub(super) fn make_directories(directories: &[Bytes], dir: &Path) -> io::Result<()> {
+    directories.iter().map(|below| dir.join(OsStr::from_bytes(below))).try_for_each(|path| {
+        match fs::create_dir_all(&path) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory) => Ok(()),
+            made => made.map_err(|error| named(&path, error)),
+        }
+    })
 }
 
 fn write_file(cache: &Cache, file: &WorkspaceFile, path: &PathBuf) -> Result<(), Trouble> {
