@@ -90,6 +90,21 @@ def test_a():
 }
 
 #[test]
+fn reports_outlive_an_error_in_the_last_hook() {
+    let Some(rig) = Rig::new(2, "def test_a(): pass\ndef test_b(): pass") else { return };
+    let conftest = "
+import pathlib
+def pytest_terminal_summary(terminalreporter):
+    if passed := terminalreporter.stats.get('passed'): pathlib.Path('count').write_text(str(len(passed)))
+def pytest_unconfigure(config):
+    if config.pluginmanager.has_plugin('dsession'): raise OSError('cannot upload')
+";
+    rig.write("conftest.py", conftest);
+    rig.run("").exits(1).says("cannot upload");
+    assert_eq!(rig.read("count").as_deref(), Some("2"));
+}
+
+#[test]
 fn rewritten_results_come_back() {
     let Some(rig) = Rig::new(1, WRITES) else { return };
     rig.write("expected", "old");

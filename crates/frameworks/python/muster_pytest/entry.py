@@ -55,6 +55,10 @@ def run(arguments):
         plugin.message = str(error)
         sys.stderr.write(f"ERROR: {error}\n")
         code = 4
+    except Exception:
+        # A last hook has failed, but the reports are whole.
+        leave_bundle(plugin)
+        raise
     plugin.stop_rewriting()
     if plugin.held is not None:
         plugin.held.release()
@@ -71,8 +75,7 @@ def run(arguments):
         code = 0 if getattr(plugin.runner, "is_replaced", False) else plugin.template.exit_code(code)
         if code == 0 and plugin.whole and plugin.runner is not None and plugin.runner.teardowns.has_failed_without_test:
             code = TEARDOWN_FAILED
-        if context.bundles and plugin.template.found is not None:
-            bundle.write(plugin.template.session.config, context.directory, plugin.template.found)
+        leave_bundle(plugin)
     elif not plugin.listener.done:
         failed = {"type": "failed", "exit_code": code, "message": why(plugin, code, arguments)}
         plugin.listener.finish({**failed, "exited": True} if plugin.has_exited else failed)
@@ -86,6 +89,12 @@ def run(arguments):
     if threads or context.role in ("collect", "report"):
         leave(code, plugin, ())
     return code
+
+
+def leave_bundle(plugin: Plugin) -> None:
+    template = plugin.template
+    if plugin.context.bundles and template is not None and template.found is not None:
+        bundle.write(template.session.config, plugin.context.directory, template.found)
 
 
 def exit_quickly(files: opened.Opened) -> None:
