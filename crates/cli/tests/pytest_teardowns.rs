@@ -50,6 +50,26 @@ fn broken_teardown_fails_only_the_last_test() {
     assert_eq!(failed(&suite), ["test_a.py::test_last"]);
 }
 
+/// With `--ff` or a random order, pytest leaves a file and returns to it later.
+#[test]
+fn broken_teardown_fails_each_part_of_a_file() {
+    let conftest = "\
+import pytest
+@pytest.fixture(scope='module')
+def shop():
+    yield
+    raise OSError('no door')
+def pytest_collection_modifyitems(items): items.append(items.pop(1))
+";
+    let tests = "def test_0(shop): pass\ndef test_1(shop): pass\n";
+    let others = "import pytest\n@pytest.mark.parametrize('number', range(12))\ndef test_other(number): pass\n";
+    let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests), ("test_b.py", others)]) else {
+        return;
+    };
+    suite.muster(&["--slots", "2"]).exits(1).says("no door");
+    assert_eq!(failed(&suite), ["test_a.py::test_0", "test_a.py::test_1"]);
+}
+
 #[test]
 fn teardown_that_an_early_test_breaks_still_fails() {
     let Some(suite) = shop("session", "shop.open.assert_not_called()") else { return };

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from functools import partial
-from itertools import takewhile
+from itertools import count, takewhile
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -69,6 +69,11 @@ def last_in(node: object, tests: list[pytest.Item]) -> pytest.Item | None:
     """The last of the tests at the start of the list that belong to the node."""
     inside = [*takewhile(lambda test: node in test.listchain(), tests)]
     return inside[-1] if inside else None
+
+
+def neighbours(positions: set[int], middle: int) -> set[int]:
+    """The positions that follow each other without a gap around this one."""
+    return {position for step in (-1, 1) for position in takewhile(positions.__contains__, count(middle, step))}
 
 
 def is_expected(error: BaseException, raises: Any) -> bool:
@@ -159,15 +164,23 @@ class Teardowns:
             ]
         return {position for key in keys for position in self.users[key]}
 
+    def sharing_setup(self, keys: Iterable[Key], position: int) -> set[int]:
+        """The users for which pytest has the same setup. It makes another when it returns to a class or file, as with `--ff`."""
+        found: set[int] = set()
+        for key in keys:
+            users = self.users_of([key])
+            found |= neighbours(users, position) if key[1] else users
+        return found
+
     def doubt(self, entry: Entry, result: Result, reports: list[pytest.TestReport]) -> bool:
         """Marks the failure of the last test, if only such a teardown has failed."""
         checks, context, keys = self.runner.checks, self.runner.context, self.failed
         failures = [report for report in reports if report.failed]
         if not keys or OTHER in keys or [report.when for report in failures] != ["teardown"] or not self.can_check(entry):
             return False
-        users = self.users_of(keys)
-        is_divided = any(checks.sequence.names[position] not in checks.sequence.ran for position in users)
-        if not is_divided or checks.sequence.board.estimate(users) > limits.BEFORE_S:
+        sharing = self.sharing_setup(keys, checks.sequence.positions[entry["item"]])
+        is_divided = any(checks.sequence.names[position] not in checks.sequence.ran for position in sharing)
+        if not is_divided or checks.sequence.board.estimate(self.users_of(keys)) > limits.BEFORE_S:
             return False
         setattr(failures[0], MARK, sorted(keys))
         result.update(DOUBT, may_stop=bool(context.failures_max))
