@@ -108,6 +108,7 @@ run: tests may have changed either.
     unrestored.py   tests that leave the working directory, the clock or the like changed
     bottlenecks.py  groups and checks that keep other slots idle
     following.py    the next test, while it is not known
+    visits.py       ... and where pytest leaves a class or file before it
     setups.py       whether a new process can replace a runner
     warm_up.py      ... which may have to fill a slow cache again
     added.py        tests that plugins add while others run

@@ -6,7 +6,7 @@ import time
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import attempts, capture, limits
+from muster_pytest import attempts, capture, limits, visits
 from muster_pytest.tallies import Tallies
 from muster_pytest.watchdog import Watchdog
 
@@ -72,7 +72,7 @@ class Repeater:
         runner, limit_s = self.runner, self.runner.checks.seconds_before(entry)
         began, is_complete = _monotonic(), True
         self.watchdog.start(limit_s + limits.BEFORE_ONE_S, runner.words.descriptor)
-        for (name, test), following in zip(before, [*(test for _, test in before[1:]), item]):
+        for (name, test), (next_name, following) in zip(before, [*before[1:], (entry["item"], item)]):
             if _monotonic() > began + limit_s or runner.gave_way:
                 is_complete = False
                 break
@@ -82,7 +82,7 @@ class Repeater:
             seconds = runner.checks.sequence.add(name)
             runner.allure.hold()
             try:
-                runner.run_protocol(test, following)
+                runner.run_protocol(test, visits.next_item(runner, following, next_name))
             except runner.endings as ending:
                 runner.cut_short(test, ending)
                 is_complete = False

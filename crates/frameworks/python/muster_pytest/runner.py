@@ -8,7 +8,7 @@ from collections import deque
 import pytest
 
 from muster_pytest import capture, contacts, editable, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing
-from muster_pytest import logged, usage, wire
+from muster_pytest import logged, usage, visits, wire
 from muster_pytest.added import Added
 from muster_pytest.artifacts import Screenshots
 from muster_pytest.attempts import Allure
@@ -426,12 +426,11 @@ class Runner:
         return self.decision
 
     def following(self, entry):
-        """The test that runs next for what was given."""
-        test = self.tests.get(entry["item"])
-        if entry.get("in_order") and test is not None:
-            before = self.checks.missing_before(entry)
-            return before[0][1] if before else test
-        return test
+        """The test for which fixtures stay, if this is what was given."""
+        name = entry["item"]
+        if entry.get("in_order") and name in self.tests:
+            name = next((before for before, _ in self.checks.missing_before(entry)), name)
+        return visits.next_item(self, self.tests.get(name), name)
 
     def tear_down_late(self, item):
         """It is not run again: what comes next can be asked for, and what that does not need goes."""

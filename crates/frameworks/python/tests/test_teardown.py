@@ -1,5 +1,7 @@
 """When shared fixtures are torn down, and to whom an error in it belongs."""
 
+import pytest
+
 SHARED = """
 import pytest
 @pytest.fixture(scope="module")
@@ -193,3 +195,25 @@ def test_next_test_is_known_before_the_setup(ran):
         test_b="def test_2(): pass\n",
     )
     assert (runner.keeper.suite / "following").read_text().split() == ["test_1", "test_2", "nothing"]
+
+
+PARTED = """
+import pytest
+@pytest.fixture(scope="{}")
+def cart(): return []
+class TestCart:
+    def test_0(self, cart): cart.append(1)
+    def test_1(self, cart): assert not cart
+"""
+
+
+@pytest.mark.parametrize(
+    ("scope", "between", "outcome"),
+    [("class", "test_a", "passed"), ("module", "test_b", "passed"), ("module", "test_a", "failed"), ("session", "test_b", "failed")],
+)
+def test_fixture_ends_where_pytest_leaves_its_scope(suite, keeper, scope, between, outcome):
+    files = {"test_a": PARTED.format(scope)}
+    files[between] = files.get(between, "") + "def test_between(): pass\n"
+    suite(conftest="def pytest_collection_modifyitems(items): items.insert(1, items.pop())", **files)
+    first, _, last = keeper.load()
+    assert [result["outcome"] for result in keeper.fork().run(first, last, batch=2)] == ["passed", outcome]
