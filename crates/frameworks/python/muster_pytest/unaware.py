@@ -78,8 +78,8 @@ def implementations(config: pytest.Config, hooks: Iterable[str]) -> list[tuple[A
     return [(plugin, each) for plugin, each in found if each is not None and is_unknown(each)]
 
 
-def package_of(function: FunctionType) -> str:
-    return str(function.__module__).partition(".")[0]
+def package_of(function: object) -> str:
+    return str(getattr(function, "__module__", "")).partition(".")[0]
 
 
 def mentions_workers(package: str) -> bool:
