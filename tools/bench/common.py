@@ -26,6 +26,14 @@ def parser(doc: str, work: str) -> argparse.ArgumentParser:
     return options
 
 
+def seeded_parser(doc: str, work: str) -> argparse.ArgumentParser:
+    """The same for a script that makes a random suite from each seed."""
+    options = parser(doc, work)
+    options.add_argument("--first", type=int, default=0, help="the first seed")
+    options.add_argument("--seeds", type=int, default=30)
+    return options
+
+
 def parse(options: argparse.ArgumentParser, suites: Collection[str]) -> argparse.Namespace:
     """Reads the command line, with names of suites, by default all of them, and checks it."""
     options.add_argument("suites", nargs="*", metavar="SUITE", default=[], help=", ".join(suites))

@@ -109,10 +109,8 @@ def compare(seed: int, python: Path, installed: list[str], args: argparse.Namesp
 
 
 def main() -> None:
-    options = common.parser(__doc__ or "", "combinations")
+    options = common.seeded_parser(__doc__ or "", "combinations")
     options.add_argument("--cluster", action="store_true", help="muster runs on two workers on loopback")
-    options.add_argument("--first", type=int, default=0, help="the first seed")
-    options.add_argument("--seeds", type=int, default=30)
     args = common.parse(options, FEATURES)
     args.suites = [name for name in args.suites if not (args.cluster and FEATURES[name].get("local"))]
     python = suites.python_with(args.work, suites.PYTEST, *(need for each in FEATURES.values() for need in each.get("needs", ())))

@@ -144,9 +144,7 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
 
 
 def main() -> None:
-    options = common.parser(__doc__ or "", "data")
-    options.add_argument("--first", type=int, default=0, help="the first seed")
-    options.add_argument("--seeds", type=int, default=30)
+    options = common.seeded_parser(__doc__ or "", "data")
     args = common.parse(options, STORES)
     python = suites.python_with(args.work, suites.PYTEST)
     print(f"| seed | store | fixture | slots | results |\n|{'---|' * 5}")

@@ -69,10 +69,8 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
 
 
 def main() -> None:
-    options = common.parser(__doc__ or "", "habits")
+    options = common.seeded_parser(__doc__ or "", "habits")
     options.add_argument("--cluster", action="store_true", help="muster runs on one worker on loopback")
-    options.add_argument("--first", type=int, default=0, help="the first seed")
-    options.add_argument("--seeds", type=int, default=30)
     args = common.parse(options, PARTS["modules"])
     python = suites.python_with(args.work, suites.PYTEST)
     print(f"| seed | habits | slots | options | pytest, s | muster | with history | results |\n|{'---|' * 8}")

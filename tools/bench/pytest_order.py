@@ -88,9 +88,7 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
 
 
 def main() -> None:
-    options = common.parser(__doc__ or "", "order")
-    options.add_argument("--first", type=int, default=0, help="the first seed")
-    options.add_argument("--seeds", type=int, default=30)
+    options = common.seeded_parser(__doc__ or "", "order")
     args = common.parse(options, PLACES)
     python = suites.python_with(args.work, suites.PYTEST)
     columns = ["seed", "tests", "slots", "options", "pytest, s", *args.suites, "results"]
