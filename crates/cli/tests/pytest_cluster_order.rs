@@ -132,3 +132,18 @@ fn failure_of_a_suite_in_one_process_is_final() {
     let done = run_project(&sandbox, &nodes, python, "");
     done.exits(1).says("all tests run in one process").says("2 selected = 1 passed + 1 failed");
 }
+
+#[test]
+fn retry_on_another_worker_does_not_hide_a_broken_teardown() {
+    let body = "pass
+pytestmark = pytest.mark.xdist_group('b')
+@pytest.fixture(scope='module')
+def door():
+    yield
+    raise OSError('no door')
+def test_enters(door): pass
+def test_last(): pass";
+    let options = "--retries 1 --retry-elsewhere require --confirm-failures off";
+    let Some((_, done)) = run(&[FILLS, ("b", body)], options) else { return };
+    done.exits(1).says("4 selected = 3 passed + 1 failed").says("attempt 2 of 2");
+}

@@ -111,3 +111,44 @@ fn xfail_hides_only_what_it_hides_in_pytest() {
         }
     }
 }
+
+/// The last test of the fixture's scope has the error, although it neither uses the fixture nor leaves the cart open.
+fn shop_with_open_cart(scope: &str, teardown: &str) -> Option<Suite> {
+    let suite = shop(scope, teardown)?;
+    let tests = "def test_opens(shop): shop.open()\ndef test_looks(shop): pass\ndef test_without(): pass\n";
+    suite.sandbox.write("test_a.py", tests);
+    suite.sandbox.write("test_b.py", "def test_other(): pass\n");
+    Some(suite)
+}
+
+#[test]
+fn retry_does_not_hide_a_broken_teardown() {
+    for scope in ["module", "session"] {
+        for options in [&["--slots", "1"][..], &["--slots", "2"], &["--slots", "2", "--independent"]] {
+            let Some(suite) = shop_with_open_cart(scope, "shop.open.assert_not_called()") else { return };
+            let done = suite.muster(&[options, &["--retries", "2"]].concat()).exits(1);
+            done.says("4 selected = 3 passed + 1 failed").says("attempt 3 of 3");
+        }
+    }
+}
+
+#[test]
+fn retry_does_not_hide_a_teardown_between_parameters() {
+    for slots in ["1", "2"] {
+        let Some(suite) = shop("module", "assert request.param == 2 or not shop.open.called") else { return };
+        let conftest = suite.sandbox.read("conftest.py").replace("'module'", "'module', params=[1, 2]");
+        suite.sandbox.write("conftest.py", conftest.replace("shop():", "shop(request):"));
+        suite.sandbox.write("test_a.py", "def test_opens(shop): shop.open()\ndef test_looks(shop): pass\n");
+        suite.muster(&["--slots", slots, "--group-by", "file", "--retries", "1"]).exits(1).says("attempt 2 of 2");
+    }
+}
+
+#[test]
+fn teardown_that_fails_once_is_flaky() {
+    for slots in ["1", "2"] {
+        let once = "import os; assert os.path.isdir('tried') or os.mkdir('tried')";
+        let Some(suite) = shop_with_open_cart("module", once) else { return };
+        let done = suite.muster(&["--slots", slots, "--group-by", "file", "--retries", "1"]).exits(0);
+        done.says("4 selected = 3 passed + 1 flaky");
+    }
+}

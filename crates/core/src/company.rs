@@ -17,6 +17,14 @@ pub(crate) fn needs_check(run: &Run, index: u32, task: &Task) -> bool {
     run.suspicion(index).is_some() || task.attempts().iter().any(is_own_crash)
 }
 
+/// Returns true if a test of a suite has failed in its teardown on another worker. The fixture may be one that only
+/// earlier tests use, and only that worker knows.
+pub(crate) fn repeats_teardown(run: &Run, task: &Task, worker: Option<&str>) -> bool {
+    let mut failures = task.attempts().iter().filter(|attempt| outcome_of(attempt) == Outcome::Failed);
+    let last = failures.next_back().filter(|last| run.is_suite() && Some(last.worker.as_str()) != worker);
+    last.and_then(|last| last.report.as_ref()?.detail.as_ref()).is_some_and(|detail| detail.phase == "teardown")
+}
+
 /// Returns true if the attempt has crashed, and was not killed from outside.
 pub(crate) fn is_own_crash(attempt: &Attempt) -> bool {
     outcome_of(attempt) == Outcome::Crashed && attempt.report.as_ref().is_some_and(|report| report.signal != SIGKILL)

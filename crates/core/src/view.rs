@@ -127,11 +127,13 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
     let spec = task.spec();
     let options = run.options();
     let batched = !spec.item.is_empty() && run.has_programs();
-    let is_doubted = !spec.item.is_empty() && company::needs_check(run, at.index, task);
+    let worker = state.session(held.session).map(|held| held.name());
+    let needs_check = company::needs_check(run, at.index, task) || company::repeats_teardown(run, task, worker);
+    let is_doubted = !spec.item.is_empty() && needs_check;
     let last_failure = company::last_failure(task, is_doubted).filter(|_| !spec.item.is_empty()).unwrap_or_default();
     // The worker of the first attempt knows the program's other tests.
     let first_worker = task.attempts().first().map(|first| first.worker.as_str());
-    let has_moved = !last_failure.is_empty() && first_worker != state.session(held.session).map(|held| held.name());
+    let has_moved = !last_failure.is_empty() && first_worker != worker;
     let company = match is_doubted || has_moved {
         true => company::of(run, at.index, &spec.item),
         false => company::before_loss(run, at.index, task, &spec.item),

@@ -91,6 +91,7 @@ run: tests may have changed either.
     inputs.py       ... because a later test has changed a file
     tree.py         ... and the files that are searched for that
     teardowns.py    ... and teardowns of fixtures whose tests were divided
+    retries.py      ... and retries after such a teardown
     stops.py        ... and tests that stop their session
     failure_limit.py tests behind the end of a run with -x
     urgent.py       ... and the signal that interrupts them

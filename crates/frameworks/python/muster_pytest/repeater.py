@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from muster_pytest import attempts, capture, limits, visits
+from muster_pytest.retries import Retries
 from muster_pytest.tallies import Tallies
 from muster_pytest.watchdog import Watchdog
 
@@ -22,7 +23,7 @@ class Repeater:
     def __init__(self, runner: Any) -> None:
         self.runner = runner
         self.records = attempts.Records(runner.config)
-        self.tallies = Tallies(runner)
+        self.tallies, self.retries = Tallies(runner), Retries(runner)
 
     @cached_property
     def watchdog(self) -> Watchdog:
@@ -30,20 +31,24 @@ class Repeater:
         return Watchdog()
 
     def run_before(self, entry: Entry, item: pytest.Item) -> None:
-        before = self.runner.checks.missing_before(entry)
-        self.runner.checks.note_repeats(entry)
+        checks, sequence = self.runner.checks, self.runner.checks.sequence
+        before = checks.missing_before(entry)
+        if users := [test for test in checks.tests_at(self.retries.before(entry)) if test[0] not in sequence.ran]:
+            before = sorted(dict(before + users).items(), key=lambda test: sequence.positions[test[0]])
+        checks.note_repeats(entry)
         self.run(entry, before, item)
-        sequence = self.runner.checks.sequence
         if sequence.board.doubted[sequence.positions[entry["item"]]]:
             self.tallies.begin(checked=item)
 
     def run_group_before(self, entry: Entry, item: pytest.Item) -> bool:
-        """A test that another runner has refused may need what its class or group has left there. False if nothing was run."""
+        """Call before a test that is no check. False if nothing was run."""
         sequence, group = self.runner.checks.sequence, entry.get("whole_group")
         position = sequence.positions[entry["item"]]
-        if not (group and sequence.board.refused[position]):
-            return False
-        missing = {each for each in sequence.board.members(group, position) if sequence.names[each] not in sequence.ran}
+        # A suite in one process gets no new one for a retry.
+        missing = self.retries.before(entry) if self.runner.is_whole else set()
+        if group and sequence.board.refused[position]:
+            # It may need what its class or group has left in the runner that has refused it.
+            missing.update(each for each in sequence.board.members(group, position) if sequence.names[each] not in sequence.ran)
         if before := self.runner.checks.tests_at(missing):
             self.run(entry, before, item)
         return bool(before)

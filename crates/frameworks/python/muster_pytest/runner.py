@@ -297,7 +297,7 @@ class Runner:
         if self.gave_way:
             self.leave()
             return {"outcome": "elsewhere"}, ""
-        if instead := self.checks.instead(entry):
+        if instead := self.checks.instead(entry) or self.repeater.retries.instead(entry):
             return instead | (DOUBT if self.teardowns.waiting(entry)[1] else {}), ""
         note, has_exited, exits_well, self.teardowns.failed = "", False, False, set()
         if self.checks.sequence.has_torn_down and not self.session._setupstate.stack:
@@ -335,6 +335,7 @@ class Runner:
         if result["outcome"] == "failed":
             collided = collided or self.ports.may_have_collided() or any(copy.may_disturb(item) for copy in self.copies)
             collided = collided or self.pools.was_limited
+            self.repeater.retries.keep()
         self.checks.note_end(entry, result, _monotonic() - began, self.setups.seconds)
         if not has_exited and (note or not self.teardowns.doubt(entry, result, self.reports)):
             self.checks.judge(entry, item, result, collided or has_contact, _monotonic() - began)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 # Of all columns.
-TEST_BYTES = 14
+TEST_BYTES = 15
 # Stays if the test ends its process.
 RUNNING = -1.0
 # Flags of a failure that waits for its check. Only a busy machine is in doubt; the tests before it were the right ones; it is a skip.
@@ -47,6 +47,8 @@ class Scoreboard:
         self.refused = memory[12 * count : 13 * count]
         # Its failure counts for -x or --maxfail.
         self.failed = memory[13 * count : 14 * count]
+        # It has failed because of the teardown of a shared fixture.
+        self.bad_teardowns = memory[14 * count : 15 * count]
         # Flags for the run: there is such a failure; a test has stopped its session out of order; a stop has counted.
         self.has_failures, self.has_stops, self.is_stopped = memory[-3:-2], memory[-2:-1], memory[-1:]
 
