@@ -121,8 +121,10 @@ fn crash_of_two_tests_fails_on_a_cluster() {
     let tests = "static BOTH: std::sync::Barrier = std::sync::Barrier::new(2);\n\
                  fn meet() { if std::env::args().any(|word| word == \"--exact\") { return } BOTH.wait(); std::process::abort() }\n\
                  #[test] fn a() { meet() }\n#[test] fn b() { meet() }\n";
-    let done = cargo(&Sandbox::new(), 3, tests, "-- --test shop");
-    done.exits(1).says("2 selected = 1 passed + 1 failed").says("while it ran beside other tests");
+    for (workers, options) in [(3, "-- --test shop"), (0, "--retries 2 -- --test shop")] {
+        let done = cargo(&Sandbox::new(), workers, tests, options);
+        done.exits(1).says("2 selected = 1 passed + 1 failed").says("while it ran beside other tests");
+    }
 }
 
 #[test]
@@ -403,4 +405,25 @@ fn deadlock_of_two_tests_fails_on_a_cluster() {
                  fn meet() { if std::env::args().any(|word| word == \"--exact\") { return } BOTH.wait(); loop { std::thread::park() } }\n\
                  #[test] fn a() { meet() }\n#[test] fn b() { meet() }\n";
     cargo(&Sandbox::new(), 2, tests, "--timeout 2s -- --test shop").exits(1).says("timed_out");
+}
+
+#[test]
+fn retry_does_not_hide_a_failure_of_the_program() {
+    let leak = "func TestMain(m *testing.M) { m.Run(); if closed { os.Exit(1) } }\n\
+                func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) {}\n";
+    let late_panic = "var begun = make(chan bool, 1)\n\
+                      func TestA(t *testing.T) { closed = true; go func() { <-begun; panic(\"late\") }() }\n\
+                      func TestB(t *testing.T) { begun <- true; if closed { select {} } }\n";
+    for (tests, slots) in [(leak, &[][..]), (leak, &[2, 2]), (late_panic, &[])] {
+        let Some(done) = go_on(&Sandbox::new(), slots, tests, "--retries 2") else { return };
+        done.exits(1).says("2 selected = 1 passed + 1 failed").says("attempt 3");
+    }
+}
+
+#[test]
+fn program_that_fails_once_is_flaky() {
+    let tests = "func TestMain(m *testing.M) { m.Run(); if os.Mkdir(\"$NOTED\", 0700) == nil { os.Exit(1) } }\n\
+                 func TestA(t *testing.T) {}\nfunc TestB(t *testing.T) {}\n";
+    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1") else { return };
+    done.exits(0).says("2 selected = 1 passed + 1 flaky");
 }

@@ -12,9 +12,16 @@ use crate::state::{Run, Task};
 /// Signal that comes from outside, as when memory runs out.
 const SIGKILL: u32 = 9;
 
-/// Returns true if the test failed on another worker, or has crashed its process.
+/// Returns true if the test failed on another worker, has crashed its process, or took the blame for its program.
 pub(crate) fn needs_check(run: &Run, index: u32, task: &Task) -> bool {
-    run.suspicion(index).is_some() || task.attempts().iter().any(is_own_crash)
+    let is_doubtful = |attempt| is_own_crash(attempt) || (run.has_programs() && took_blame(attempt));
+    run.suspicion(index).is_some() || task.attempts().iter().any(is_doubtful)
+}
+
+/// Returns true if the attempt has failed with the exit code of its program, as after a check for leaks. Any of the
+/// program's tests may be the cause.
+fn took_blame(attempt: &Attempt) -> bool {
+    outcome_of(attempt) == Outcome::Failed && attempt.report.as_ref().is_some_and(|report| report.exit_code > 0)
 }
 
 /// Returns true if a test of a suite has failed in its teardown on another worker. The fixture may be one that only

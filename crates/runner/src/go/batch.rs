@@ -380,7 +380,7 @@ impl<'a> BatchProcess<'a> {
             let result = if several {
                 let crash = if end.is_own() { how(end) } else { String::new() };
                 let cause = if crash.is_empty() || death.is_empty() { String::new() } else { format!(" ({death})") };
-                TestResult { crash: crash + &cause, ..test.gone(Outcome::Suspect, &death) }
+                ended_with(TestResult { crash: crash + &cause, ..test.gone(Outcome::Suspect, &death) }, end)
             } else {
                 // The goroutine may be one that an earlier test has left. A second try, alone, would hide that.
                 let is_bug = GOROUTINE_BUGS.iter().any(|bug| death.starts_with(bug));

@@ -87,7 +87,7 @@ pub(super) fn spoilt(result: TestResult, end: End) -> TestResult {
 pub(super) fn suspect(result: TestResult, end: End) -> TestResult {
     let message = format!("it was running with other tests when their process ended with {}", how(end));
     let crash = if end.is_own() { how(end) } else { String::new() };
-    TestResult { outcome: Outcome::Suspect, message, crash, ..result }
+    ended_with(TestResult { outcome: Outcome::Suspect, message, crash, ..result }, end)
 }
 
 /// Adds to the result how the process ended that the test crashed.

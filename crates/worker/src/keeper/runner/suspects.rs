@@ -10,9 +10,13 @@ use muster_proto::v1::{Start, TaskRef};
 use super::pick::program_of;
 use super::waiting::run_of;
 
-/// The crash of each run and program that no test has explained yet, and the indexes of the tests that have not run again.
+/// Added to a signal to make an exit code, as shells do.
+const SIGNAL_BASE: i32 = 128;
+
+/// For each run and program, the first result of a crash that no test has explained yet, and the indexes of the tests
+/// that have not run again.
 #[derive(Default)]
-pub(super) struct Suspects(BTreeMap<(u64, String), (String, BTreeSet<u32>)>);
+pub(super) struct Suspects(BTreeMap<(u64, String), (TestResult, BTreeSet<u32>)>);
 
 impl Suspects {
     /// Notes a result. Returns a failure in its place if all suspects have now passed alone.
@@ -22,17 +26,19 @@ impl Suspects {
         }
         let key = (task.run, program.to_owned());
         if !result.crash.is_empty() {
-            self.0.entry(key.clone()).or_insert_with(|| (result.crash.clone(), BTreeSet::new())).1.insert(task.index);
+            self.0.entry(key.clone()).or_insert_with(|| (result.clone(), BTreeSet::new())).1.insert(task.index);
         }
         let (_, left) = self.0.get_mut(&key).filter(|_| result.outcome != Outcome::Suspect)?;
         let has_passed = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
         if !left.remove(&task.index) || (has_passed && !left.is_empty()) {
             return None;
         }
-        let (crash, _) = self.0.remove(&key)?;
+        let (TestResult { crash, exit_code, signal, .. }, _) = self.0.remove(&key)?;
         let message =
             format!("its program ended with {crash} while it ran beside other tests; alone, each of them passes");
-        has_passed.then(|| TestResult { outcome: Outcome::Failed, message, ..result.clone() })
+        // By the exit code, the coordinator knows that a retry needs the other tests.
+        let exit_code = exit_code.or(Some(SIGNAL_BASE.saturating_add_unsigned(signal)));
+        has_passed.then(|| TestResult { outcome: Outcome::Failed, message, exit_code, ..result.clone() })
     }
 
     /// Returns true if the program of this test has a crash that is not explained yet.
