@@ -17,14 +17,14 @@ from _pytest._code import filter_traceback
 from _pytest.fixtures import FixtureDef, get_scope_package
 from _pytest.skipping import evaluate_skip_marks, evaluate_xfail_marks, xfailed_key
 
-from muster_pytest import attempts, limits
+from muster_pytest import attempts, limits, visits
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from muster_pytest.checks import Entry, Result
 
-# The name of a fixture, and that of its class or file. The latter is empty for wider scopes.
+# The name of a fixture, and how the names of the tests in its scope begin. The latter is empty for the session.
 Key = tuple[str, str]
 # Stands for any error that is not of a shared fixture.
 OTHER: Key = ("", "")
@@ -50,13 +50,14 @@ def fixtures_in(error: BaseException, around: Any = None) -> Iterator[Any]:
 def key_of(fixture: Any, item: pytest.Item) -> Key:
     if fixture is None or fixture.scope == "function":
         return OTHER
+    node = node_of(fixture, item)
     if fixture.scope in ("package", "session"):
-        return fixture.argname, ""
-    node = item.getparent(pytest.Module if fixture.scope == "module" else pytest.Class)
-    return OTHER if node is None else (fixture.argname, node.nodeid)
+        is_inside = isinstance(node, pytest.Package) and item.nodeid.startswith(visits.prefix_of(node))
+        return fixture.argname, visits.prefix_of(node) if is_inside else ""
+    return OTHER if node is item else (fixture.argname, visits.prefix_of(node))
 
 
-def node_of(fixture: Any, item: pytest.Item) -> object:
+def node_of(fixture: Any, item: pytest.Item) -> Any:
     """The node at whose end the fixture is torn down."""
     scope = "function" if fixture is None else fixture.scope
     if scope == "package":
@@ -155,21 +156,20 @@ class Teardowns:
         return reports if any(report.failed and report.when == "setup" for report in reports) else []
 
     def users_of(self, keys: Iterable[Key]) -> set[int]:
-        """All tests of a class or file count, because one may ask for the fixture only while it runs."""
-        for name, node in set(keys) - self.users.keys():
-            self.users[name, node] = [
+        """All tests of a class or file count, because one may ask for the fixture only while it runs. So do all for an empty name."""
+        for name, prefix in set(keys) - self.users.keys():
+            self.users[name, prefix] = [
                 position
                 for position, test in enumerate(self.runner.tests.values())
-                if (test.nodeid.startswith(f"{node}::") if node else name in getattr(test, "fixturenames", ()))
+                if test.nodeid.startswith(prefix) and (prefix.endswith("::") or not name or name in getattr(test, "fixturenames", ()))
             ]
         return {position for key in keys for position in self.users[key]}
 
     def sharing_setup(self, keys: Iterable[Key], position: int) -> set[int]:
-        """The users for which pytest has the same setup. It makes another when it returns to a class or file, as with `--ff`."""
+        """The users for which pytest has the same setup. It makes another when it returns to a scope, as with `--ff`."""
         found: set[int] = set()
-        for key in keys:
-            users = self.users_of([key])
-            found |= neighbours(users, position) if key[1] else users
+        for name, prefix in keys:
+            found |= self.users_of([(name, prefix)]) & neighbours(self.users_of([("", prefix)]), position)
         return found
 
     def doubt(self, entry: Entry, result: Result, reports: list[pytest.TestReport]) -> bool:

@@ -217,3 +217,18 @@ def test_fixture_ends_where_pytest_leaves_its_scope(suite, keeper, scope, betwee
     suite(conftest="def pytest_collection_modifyitems(items): items.insert(1, items.pop())", **files)
     first, _, last = keeper.load()
     assert [result["outcome"] for result in keeper.fork().run(first, last, batch=2)] == ["passed", outcome]
+
+
+@pytest.mark.skipif(pytest.version_tuple < (8,), reason="older versions name packages differently")
+@pytest.mark.parametrize(("between", "outcome"), [("test_c", "passed"), ("shop/test_c", "failed")])
+def test_fixture_ends_where_pytest_leaves_its_package(suite, keeper, between, outcome):
+    files = {
+        "shop/__init__": "",
+        "shop/conftest": PARTED.format("package").partition("class ")[0],
+        "shop/test_a": "def test_0(cart): cart.append(1)\n",
+        "shop/test_b": "def test_1(cart): assert not cart\n",
+        between: "def test_between(): pass\n",
+    }
+    suite(conftest="def pytest_collection_modifyitems(items): items.insert(1, items.pop())", **files)
+    first, _, last = keeper.load()
+    assert [result["outcome"] for result in keeper.fork().run(first, last, batch=2)] == ["passed", outcome]
