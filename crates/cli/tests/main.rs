@@ -44,6 +44,7 @@ mod pytest_order;
 mod pytest_output;
 mod pytest_process_limit;
 mod pytest_reload;
+mod pytest_retries;
 mod pytest_servers;
 mod pytest_skips;
 mod pytest_snapshots;

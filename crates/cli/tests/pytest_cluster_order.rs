@@ -147,3 +147,14 @@ def test_last(): pass";
     let Some((_, done)) = run(&[FILLS, ("b", body)], options) else { return };
     done.exits(1).says("4 selected = 3 passed + 1 failed").says("attempt 2 of 2");
 }
+
+#[test]
+fn retry_on_another_worker_follows_its_class() {
+    let body = "pass
+class TestCart:
+    def test_adds(self): stock().append('ink')
+    def test_checks(self): assert 'ink' not in stock()";
+    let options = "--retries 1 --retry-elsewhere require --confirm-failures off";
+    let Some((_, done)) = run(&[FILLS, ("b", body)], options) else { return };
+    done.exits(1).says("4 selected = 3 passed + 1 failed").says("attempt 2 of 2");
+}

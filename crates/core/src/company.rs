@@ -24,12 +24,15 @@ fn took_blame(attempt: &Attempt) -> bool {
     outcome_of(attempt) == Outcome::Failed && attempt.report.as_ref().is_some_and(|report| report.exit_code > 0)
 }
 
-/// Returns true if a test of a suite has failed in its teardown on another worker. The fixture may be one that only
-/// earlier tests use, and only that worker knows.
-pub(crate) fn repeats_teardown(run: &Run, task: &Task, worker: Option<&str>) -> bool {
-    let mut failures = task.attempts().iter().filter(|attempt| outcome_of(attempt) == Outcome::Failed);
-    let last = failures.next_back().filter(|last| run.is_suite() && Some(last.worker.as_str()) != worker);
-    last.and_then(|last| last.report.as_ref()?.detail.as_ref()).is_some_and(|detail| detail.phase == "teardown")
+/// Returns true if a test of a suite has first failed on another worker, and earlier tests are a likely cause: those of
+/// its group, or the users of a fixture whose teardown has failed. Only that worker knows which they are.
+pub(crate) fn has_left_its_cause(run: &Run, task: &Task, worker: Option<&str>) -> bool {
+    let first = task.attempts().iter().find(|attempt| outcome_of(attempt) == Outcome::Failed);
+    let Some(first) = first.filter(|first| run.is_suite() && Some(first.worker.as_str()) != worker) else {
+        return false;
+    };
+    let detail = first.report.as_ref().and_then(|report| report.detail.as_ref());
+    run.stays_whole(task.group()) || detail.is_some_and(|detail| detail.phase == "teardown")
 }
 
 /// Returns true if the attempt has crashed, and was not killed from outside.

@@ -128,7 +128,7 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
     let options = run.options();
     let batched = !spec.item.is_empty() && run.has_programs();
     let worker = state.session(held.session).map(|held| held.name());
-    let needs_check = company::needs_check(run, at.index, task) || company::repeats_teardown(run, task, worker);
+    let needs_check = company::needs_check(run, at.index, task) || company::has_left_its_cause(run, task, worker);
     let is_doubted = !spec.item.is_empty() && needs_check;
     let last_failure = company::last_failure(task, is_doubted).filter(|_| !spec.item.is_empty()).unwrap_or_default();
     // The worker of the first attempt knows the program's other tests.

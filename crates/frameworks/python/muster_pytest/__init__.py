@@ -91,13 +91,13 @@ run: tests may have changed either.
     inputs.py       ... because a later test has changed a file
     tree.py         ... and the files that are searched for that
     teardowns.py    ... and teardowns of fixtures whose tests were divided
-    retries.py      ... and retries after such a teardown
     stops.py        ... and tests that stop their session
     failure_limit.py tests behind the end of a run with -x
     urgent.py       ... and the signal that interrupts them
     skips.py        which skips are checked
     gaps.py         ... and which after a kill
     repeater.py     runs the earlier tests for a check
+    retries.py      ... or for a retry
     attempts.py     ... without recording them again
     services.py     ... or sending them to a service
     tallies.py      ... or leaving them in a worker's lists

@@ -33,7 +33,7 @@ class Repeater:
     def run_before(self, entry: Entry, item: pytest.Item) -> None:
         checks, sequence = self.runner.checks, self.runner.checks.sequence
         before = checks.missing_before(entry)
-        if users := [test for test in checks.tests_at(self.retries.before(entry)) if test[0] not in sequence.ran]:
+        if users := [test for test in checks.tests_at(self.retries.of_fixture(entry)) if test[0] not in sequence.ran]:
             before = sorted(dict(before + users).items(), key=lambda test: sequence.positions[test[0]])
         checks.note_repeats(entry)
         self.run(entry, before, item)
@@ -42,13 +42,12 @@ class Repeater:
 
     def run_group_before(self, entry: Entry, item: pytest.Item) -> bool:
         """Call before a test that is no check. False if nothing was run."""
-        sequence, group = self.runner.checks.sequence, entry.get("whole_group")
-        position = sequence.positions[entry["item"]]
+        sequence = self.runner.checks.sequence
         # A suite in one process gets no new one for a retry.
-        missing = self.retries.before(entry) if self.runner.is_whole else set()
-        if group and sequence.board.refused[position]:
+        missing = self.retries.of_fixture(entry) if self.runner.is_whole else self.retries.of_group(entry)
+        if sequence.board.refused[sequence.positions[entry["item"]]]:
             # It may need what its class or group has left in the runner that has refused it.
-            missing.update(each for each in sequence.board.members(group, position) if sequence.names[each] not in sequence.ran)
+            missing |= sequence.missing_of_group(entry["item"], entry.get("whole_group", 0))
         if before := self.runner.checks.tests_at(missing):
             self.run(entry, before, item)
         return bool(before)

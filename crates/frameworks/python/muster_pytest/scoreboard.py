@@ -23,6 +23,8 @@ RUNNING = -1.0
 DOUBTED, ONLY_TIMED, IN_ORDER, SKIPPED = 1, 2, 4, 8
 # It has stopped its session.
 STOPPED = 16
+# What a retry repeats: the earlier tests of its group, or those of the shared fixture whose teardown has failed.
+OF_GROUP, OF_FIXTURE = 1, 2
 
 
 class Scoreboard:
@@ -47,8 +49,8 @@ class Scoreboard:
         self.refused = memory[12 * count : 13 * count]
         # Its failure counts for -x or --maxfail.
         self.failed = memory[13 * count : 14 * count]
-        # It has failed because of the teardown of a shared fixture.
-        self.bad_teardowns = memory[14 * count : 15 * count]
+        # Which earlier tests its retry needs.
+        self.retries = memory[14 * count : 15 * count]
         # Flags for the run: there is such a failure; a test has stopped its session out of order; a stop has counted.
         self.has_failures, self.has_stops, self.is_stopped = memory[-3:-2], memory[-2:-1], memory[-1:]
 

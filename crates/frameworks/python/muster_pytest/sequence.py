@@ -167,6 +167,11 @@ class Sequence:
             missing.update(position for position in chosen if position >= begin)
         return [self.names[position] for position in sorted(missing) if position in self.killed or not self.board.is_running(position)]
 
+    def missing_of_group(self, name: str, group: int) -> set[int]:
+        """The positions of the earlier tests of a whole group that have run in other processes."""
+        members = self.board.members(group, self.positions[name]) if group else ()
+        return {position for position in members if self.names[position] not in self.ran}
+
     def is_in_order(self) -> bool:
         """Whether the last test ran behind all earlier tests, and no others."""
         return self.last == self.highest < len(self.ran) and file_of(self.names[self.last]) not in self.interrupted
