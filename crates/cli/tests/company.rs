@@ -427,3 +427,14 @@ fn program_that_fails_once_is_flaky() {
     let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1") else { return };
     done.exits(0).says("2 selected = 1 passed + 1 flaky");
 }
+
+#[test]
+fn retry_does_not_hide_a_race_between_tests() {
+    // The file orders the two writes, but the race detector does not see that.
+    let tests = "func TestA(t *testing.T) { go func() { closed = true; os.Mkdir(\"$NOTED\", 0700) }(); awaits = true }\n\
+                 var awaits bool\n\
+                 func TestB(t *testing.T) { t.Run(\"x\", func(t *testing.T) {\n\
+                     for awaits && os.Remove(\"$NOTED\") != nil {}\nclosed = false }) }\n";
+    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1 -- -race") else { return };
+    done.exits(1).says("2 selected = 1 passed + 1 failed").says("race detected");
+}

@@ -13,7 +13,7 @@ use super::coverage;
 use super::flags::TestFlags;
 use super::main_output::{self, BEFORE, SHUFFLED};
 use super::reason::Sources;
-use super::test::{Stage, Test};
+use super::test::{EXIT_FAILED, Stage, Test};
 use crate::child::End;
 use crate::limits::{GO_LATE_MAX, NOBODYS_BYTES_MAX, SETTLE_MAX};
 use crate::outputs::Held;
@@ -22,8 +22,6 @@ use crate::stream::{Step, Stream};
 use crate::termination::DelayedTermination;
 use crate::unrunnable::not_here;
 
-/// Exit code of a program if a test failed.
-const EXIT_FAILED: i32 = 1;
 /// Message with which a program dies when `-timeout` is over.
 const TIMED_OUT: &str = "test timed out after ";
 /// Beginnings of the messages with which a goroutine ends the whole program.

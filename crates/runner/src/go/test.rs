@@ -15,6 +15,10 @@ use crate::runner::Runner;
 
 /// Message of the reader for a test whose subtests give the reason for the failure.
 const SUBTEST_FAILED: &str = "a subtest failed";
+/// End of the line with which Go fails a test for a data race.
+const RACE: &[u8] = b": race detected during execution of test";
+/// Exit code of a program if a test failed.
+pub(super) const EXIT_FAILED: i32 = 1;
 /// Maximum difference in microseconds between a duration and its value as rounded by Go.
 const ROUNDED_US: u64 = 5_000;
 
@@ -44,6 +48,8 @@ pub(super) struct Test {
     rounds_us: u64,
     /// True if a round has passed. A skipped one does not undo that.
     has_passed: bool,
+    /// True if Go has found a data race while the test ran.
+    has_race: bool,
     pub(super) held: Held,
     pub(super) attributes: Attributes,
     subtest_logs: SubtestLogs,
@@ -66,6 +72,7 @@ impl Test {
             rounds: 0,
             rounds_us: 0,
             has_passed: false,
+            has_race: false,
             held: Held::default(),
             attributes: Attributes::default(),
             subtest_logs: SubtestLogs::default(),
@@ -103,7 +110,7 @@ impl Test {
     pub(super) fn again(&mut self) {
         std::mem::take(&mut self.held).discard(&self.item);
         (self.stage, self.ran) = (Stage::Waiting, Duration::ZERO);
-        (self.rounds, self.rounds_us, self.has_passed) = (0, 0, false);
+        (self.rounds, self.rounds_us, self.has_passed, self.has_race) = (0, 0, false, false);
         (self.first, self.failed_more, self.subtest_logs) = (None, 0, SubtestLogs::default());
         self.failed.clear();
     }
@@ -134,6 +141,7 @@ impl Test {
 
     /// Adds output of the test, or of its subtest `id`.
     pub(super) fn output(&mut self, id: &str, bytes: &[u8]) {
+        self.has_race |= bytes.trim_ascii_end().ends_with(RACE);
         let mut show = |bytes: &[u8]| self.held.add(&self.item, bytes);
         if self.alone || !id.contains('/') { show(bytes) } else { self.subtest_logs.add(id, bytes, show) }
     }
@@ -181,6 +189,8 @@ impl Test {
             (result.file, result.line) = (located(&place.file, cwd), place.line);
             result.message = first.map_or_else(|| end.message.clone(), |first| self.of_subtests(&first.message));
             result.phase = if outcome == Outcome::Failed { "call".to_owned() } else { String::new() };
+            // By the exit code, the coordinator knows that a retry needs the other tests.
+            result.exit_code = (outcome == Outcome::Failed && self.has_race).then_some(EXIT_FAILED);
         }
         if outcome == Outcome::Failed || self.alone {
             self.keep_output(&mut result);
