@@ -9,17 +9,6 @@ use super::process::{Runner, held_by};
 use super::waiting::{index_of, run_of};
 
 impl Keeper {
-    /// Returns true if a runner outside slot `own` uses the amounts that this test shares with its group.
-    pub(super) fn waits_for_its_turn(&self, start: &Start, own: Option<usize>) -> bool {
-        let run = run_of(start);
-        if !(start.has_amounts && self.stays_whole(run, start.group) && self.is_suite(run)) {
-            return false;
-        }
-        let others = self.slots.iter().enumerate().filter(|(slot, _)| Some(*slot) != own);
-        let runners = others.filter_map(|(_, slot)| slot.runner.as_ref()).filter(|runner| runner.run == run);
-        runners.flat_map(held_by).any(|other| other.has_amounts && other.group == start.group)
-    }
-
     /// Returns the queue position of the first listed test that runs in one process with the one `at`.
     pub(super) fn first_of_group(&self, at: usize) -> usize {
         let kind = |start: &Start| (run_of(start), start.group, start.isolate, Needs::of(start));

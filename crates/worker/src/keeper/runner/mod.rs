@@ -41,6 +41,7 @@ mod suite;
 mod suspects;
 mod talk;
 mod templates;
+mod turns;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -11,7 +11,7 @@ use super::super::state::{Keeper, Now};
 use super::pick::is_shared;
 use super::process::{Current, Runner, Stage, Template, held_by};
 use super::stretch;
-use super::waiting::{Pace, Stand, begin_at, index_of};
+use super::waiting::{Pace, Stand, Waiting, begin_at, index_of};
 use crate::limits::{
     QUICK_RENEWALS_PER_SLOT, RECALL_MS, SESSION_OVER_MS, STRETCH_LONG_US, STRETCH_LOW, STRETCH_RENEWAL_US,
     SUITE_TURN_MS,
@@ -190,18 +190,25 @@ impl Keeper {
     fn next_of_suite(&self, slot: usize, now: Now) -> Vec<u64> {
         let Some(runner) = &self.slots[slot].runner else { return Vec::new() };
         let Some(suite) = self.runners.suites.known.get(&runner.run) else { return Vec::new() };
+        let next = self.next_among(&suite.waiting, slot, runner, now);
+        // A retry that waits for its group must not keep the slot idle.
+        let rest = self.without_early_retries(slot, &suite.waiting, &next).filter(|_| !self.keeps_order(runner));
+        rest.map_or(next, |rest| self.next_among(&rest, slot, runner, now))
+    }
+
+    fn next_among(&self, waiting: &Waiting, slot: usize, runner: &Runner, now: Now) -> Vec<u64> {
         let pace = self.pace(runner.run);
         let others = self.stands(runner.run, Some(slot), now);
         let own = self.stand(runner, now);
-        let next = stretch::next(&suite.waiting, own, &others, pace);
+        let next = stretch::next(waiting, own, &others, pace);
         // Later tests are probably in vain, and the check that may end the run waits for the earlier ones.
         let end = self.place_of_last_failure(runner.run).filter(|end| next.first().is_some_and(|first| first >= end));
         let earlier = end.filter(|_| !self.must_go_on(runner));
-        let earlier = earlier.map(|end| stretch::earlier(end, &suite.waiting, own, &others, pace));
+        let earlier = earlier.map(|end| stretch::earlier(end, waiting, own, &others, pace));
         let next = earlier.filter(|earlier| !earlier.is_empty()).unwrap_or(next);
         let goes_back = |first: &u64| self.goes_back(runner, *first) && self.can_be_replaced(runner, now);
         let renews = next.first().is_some_and(|first| goes_back(first) || self.becomes_spare(runner, *first, now));
-        if renews && stretch::is_nearly_done(&suite.waiting, &others, pace) { Vec::new() } else { next }
+        if renews && stretch::is_nearly_done(waiting, &others, pace) { Vec::new() } else { next }
     }
 
     /// Returns the time at which the runner's test has taken so long that another slot's new process would help.
