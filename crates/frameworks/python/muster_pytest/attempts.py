@@ -73,14 +73,17 @@ class Records:
         return [*own, *services.hooks(self.config)]
 
     @contextlib.contextmanager
-    def paused(self) -> Iterator[None]:
+    def paused(self, are_known: bool) -> Iterator[None]:
+        """`are_known`: this session writes the reports of plugins, and has had those of the tests."""
+        calls = (self.config.hook.pytest_runtest_logstart, self.config.hook.pytest_runtest_logreport, self.config.hook.pytest_runtest_logfinish)
+        reporters = [hook for call in calls for hook in call.get_hookimpls()] if are_known else []
         with contextlib.ExitStack() as stack:
             # A session of its own may have begun its files anew.
-            if hasattr(self.config, "workerinput"):
+            if are_known or hasattr(self.config, "workerinput"):
                 if handler := getattr(self.config.pluginmanager.get_plugin("logging-plugin"), "log_file_handler", None):
                     handler.addFilter(refuse)
                     stack.callback(handler.removeFilter, refuse)
-                for hook in self.hooks:
+                for hook in self.hooks + reporters:
                     stack.callback(setattr, hook, "function", hook.function)
                     silence(hook)
             yield

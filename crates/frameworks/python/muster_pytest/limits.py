@@ -28,6 +28,8 @@ HELD_CHARS_MAX = 16 << 20
 ANSWER_MS = 2
 # A failure out of order is checked behind all earlier tests, if they take this long at most and are this many.
 EARLIER_S = 5
+# All retries of a run together repeat their groups for `EARLIER_S`, and this share of the time of all tests.
+RETRIES_SHARE = 0.25
 EARLIER_TESTS_MAX = 10_000
 # Otherwise it is checked behind a sample of them, if they take this long for each slot at most: the result waits for them.
 SAMPLE_SLOT_S = 60

@@ -44,7 +44,7 @@ class Repeater:
         """Call before a test that is no check. False if nothing was run."""
         sequence = self.runner.checks.sequence
         # A suite in one process gets no new one for a retry.
-        missing = self.retries.of_fixture(entry) if self.runner.is_whole else self.retries.of_group(entry)
+        missing = self.retries.of_group(entry) | (self.retries.of_fixture(entry) if self.runner.is_whole else set())
         if sequence.board.refused[sequence.positions[entry["item"]]]:
             # It may need what its class or group has left in the runner that has refused it.
             missing |= sequence.missing_of_group(entry["item"], entry.get("whole_group", 0))
@@ -63,7 +63,7 @@ class Repeater:
         style, option.tbstyle = getattr(option, "tbstyle", "auto"), "no"
         printed = runner.stdio.size()
         self.tallies.begin()
-        with self.records.paused():
+        with self.records.paused(are_known=runner.is_whole and all(name in runner.checks.sequence.ran for name, _ in before)):
             is_complete = self.repeat(entry, before, item)
         self.tallies.end_repeats([test for _, test in before])
         capture.flush()

@@ -7,16 +7,24 @@ from __future__ import annotations
 
 import pickle
 import sys
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
-from muster_pytest import limits
+import pytest
+
+from muster_pytest import limits, scopes, visits
 from muster_pytest.checks import UNFINISHED
 from muster_pytest.scoreboard import OF_FIXTURE, OF_GROUP
 from muster_pytest.teardowns import OTHER
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from _pytest.nodes import Node
+
     from muster_pytest.checks import Entry, Result
 
+SETUPS = ((pytest.Class, "class"), (pytest.File, "module"))
 # Tests replace this.
 _file = open
 
@@ -26,6 +34,8 @@ class Retries:
 
     def __init__(self, runner: Any) -> None:
         self.runner, self.sequence = runner, runner.checks.sequence
+        # Classes and files that were set up for a retry, and the position before which their tests have run since.
+        self.set_up_anew: dict[Node, int] = {}
 
     def path(self, position: int) -> str:
         return f"{self.runner.checks.repairs.directory}/{position}.fixtures"
@@ -54,10 +64,31 @@ class Retries:
 
     def of_group(self, entry: Entry) -> set[int]:
         """The positions of the tests to repeat."""
-        if not self.needs(entry, OF_GROUP) or self.needs(entry, OF_FIXTURE):
+        name, group, board = entry["item"], entry.get("whole_group", 0), self.sequence.board
+        if not (group or self.runner.is_whole) or not self.needs(entry, OF_GROUP) or self.needs(entry, OF_FIXTURE):
             return set()
-        missing = self.sequence.missing_of_group(entry["item"], entry.get("whole_group", 0))
-        return missing if self.sequence.board.estimate(missing) <= limits.EARLIER_S else set()
+        left_s = limits.EARLIER_S + limits.RETRIES_SHARE * board.seconds_before(board.count)[0] - board.retries_s[0]
+        parts = [self.sequence.missing_of_group(name, group)]
+        for kind, scope in SETUPS:
+            if scopes.has_setup(item := self.runner.tests[name], scope) and (node := item.getparent(kind)):
+                parts.append({each for each in self.before_setup(node, name) if self.runner.is_whole or board.groups[each] == group})
+        chosen: set[int] = set()
+        for part in parts:
+            if board.estimate(chosen | part) <= min(limits.EARLIER_S, left_s):
+                chosen |= part
+        board.retries_s[0] += board.estimate(chosen)
+        return chosen
+
+    def before_setup(self, node: Node, name: str) -> Iterator[int]:
+        """The earlier tests of a class or file that have not run since its setup. This process may have run them before it."""
+        position, prefix = self.sequence.positions[name], visits.prefix_of(node)
+        if node not in self.runner.session._setupstate.stack:
+            self.set_up_anew[node] = 0
+        first = self.set_up_anew.get(node, position)
+        if node in self.set_up_anew:
+            self.set_up_anew[node] = max(first, position + 1)
+        members = takewhile(lambda each: self.sequence.names[each].startswith(prefix), reversed(range(first, position)))
+        return filter(self.sequence.board.has_ended, members)
 
     def of_fixture(self, entry: Entry) -> set[int]:
         """The same. All earlier ones, if it is not known which of them use the fixture."""

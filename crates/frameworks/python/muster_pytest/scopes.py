@@ -36,6 +36,12 @@ class Scopes:
         return widest
 
 
+def has_setup(item: pytest.Item, scope: str) -> bool:
+    """Whether a fixture of this scope keeps something between tests."""
+    definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {})
+    return any(each.scope == scope and keeps_something(each, name, item) for name, known in definitions.items() for each in used(known))
+
+
 def used(definitions):
     """The definition that counts, and those that it overrides and asks for by the same name."""
     for fixture in reversed(definitions):

@@ -29,7 +29,7 @@ OF_GROUP, OF_FIXTURE = 1, 2
 
 class Scoreboard:
     def __init__(self, count: int) -> None:
-        self.count, self.size = count, TEST_BYTES * count + 3
+        self.count, self.size = count, TEST_BYTES * count + 7
         # From this position on, the earlier tests are too many or too slow to repeat.
         self.slow_from = limits.EARLIER_TESTS_MAX + 1
         self.divide(memoryview(bytearray(self.size)))
@@ -51,6 +51,8 @@ class Scoreboard:
         self.failed = memory[13 * count : 14 * count]
         # Which earlier tests its retry needs.
         self.retries = memory[14 * count : 15 * count]
+        # One value: the time for which retries have repeated their groups.
+        self.retries_s = memory[-7:-3].cast("f")
         # Flags for the run: there is such a failure; a test has stopped its session out of order; a stop has counted.
         self.has_failures, self.has_stops, self.is_stopped = memory[-3:-2], memory[-2:-1], memory[-1:]
 
