@@ -66,3 +66,20 @@ fn retry_waits_for_the_rest_of_its_group() {
         assert!(suite.sandbox.read("log").contains("begins ends"), "{}", suite.sandbox.read("log"));
     }
 }
+
+/// Each check would repeat the file.
+#[test]
+fn retry_that_fails_in_the_same_way_gets_no_check() {
+    for (message, is_checked) in [("'closed'", false), ("len(open(b'ran').read().split('last'))", true)] {
+        let tests = format!(
+            "import pytest\ndef note(word): print(word, file=open(b'ran', 'a'))\n\
+             def test_first(): note('first')\ndef test_last(): note('last'); pytest.fail(str({message}))\n"
+        );
+        let later = "import pytest\n@pytest.mark.parametrize('number', range(20))\ndef test_later(number): pass\n";
+        let Some(suite) = Suite::new(&[("test_a.py", &tests), ("test_b.py", later)]) else { return };
+        let done = suite.muster(&["--slots", "2", "--head-start", "0", "--retries", "3"]).exits(1);
+        done.says("22 selected = 21 passed + 1 failed").says("attempt 4 of 4");
+        let ran = suite.sandbox.read("ran");
+        assert_eq!(ran.matches("first").count() > 2, is_checked, "{ran}");
+    }
+}

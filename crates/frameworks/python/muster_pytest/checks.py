@@ -8,6 +8,7 @@ import re
 import sys
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
+from zlib import crc32
 
 from muster_pytest import attempts, journal, last_worker, limits, reordered, shape
 from muster_pytest.alone import Alone, Failure, failure_in
@@ -36,6 +37,11 @@ def lacks_fixture(item: pytest.Item, result: Result) -> bool:
     """Whether the test names a fixture that does not exist, as after a typo or without a plugin. The order is hardly ever the cause."""
     missing = re.fullmatch(r"error at setup: fixture '(.+)' not found", result["message"])
     return missing is not None and missing[1] in getattr(item, "fixturenames", ())
+
+
+def checksum(failure: str) -> int:
+    """Never 0, and the same in all processes."""
+    return crc32(failure.encode()) or 1
 
 
 class Checks:
@@ -128,7 +134,9 @@ class Checks:
     def note_spared(self, entry: Entry, item: pytest.Item, result: Result) -> None:
         self.forget(self.sequence.positions[entry["item"]])
         if result["outcome"] == "failed":
-            self.journal.keep_confirmed(reordered.signature(item.nodeid, result))
+            failure = reordered.signature(item.nodeid, result)
+            self.sequence.board.counted[self.sequence.positions[entry["item"]]] = checksum(failure)
+            self.journal.keep_confirmed(failure)
         else:
             self.journal.keep_reordered(item.nodeid, behind_all=False)
 
@@ -214,6 +222,9 @@ class Checks:
                 result.update(doubtful=True, shares_check=True, collided=True)
             return
         failure = reordered.signature(item.nodeid, result)
+        if not entry.get("in_order") and self.sequence.board.counted[self.sequence.last] == checksum(failure):
+            # Its retry has failed in the same way, so the order is not the cause.
+            return
         is_known = failure in self.confirmed
         if (not entry.get("in_order") or entry.get("catches_up")) and not entry.get("settled") and self.are_possible:
             # Only earlier tests can restore the files that later ones change.
@@ -235,9 +246,12 @@ class Checks:
                 result.update(self.sequence.doubt(name, is_known=False, collided=True, start_s=self.start_s))
             if "doubtful" in result and self.context.failures_max:
                 result["may_stop"] = True
-        if "doubtful" not in result and (is_known or entry.get("in_order")):
+        if "doubtful" in result:
+            return
+        self.sequence.board.counted[self.sequence.last] = checksum(failure)
+        if is_known or entry.get("in_order"):
             self.journal.keep_confirmed(failure)
-        if "doubtful" not in result and not is_known and not self.is_second_opinion(entry) and self.lacks_other_files(entry):
+        if not is_known and not self.is_second_opinion(entry) and self.lacks_other_files(entry):
             self.journal.keep_unchecked(item.nodeid)
 
     def judge_skip(self, entry: Entry, item: pytest.Item, result: Result) -> None:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 # Of all columns.
-TEST_BYTES = 15
+TEST_BYTES = 19
 # Stays if the test ends its process.
 RUNNING = -1.0
 # Flags of a failure that waits for its check. Only a busy machine is in doubt; the tests before it were the right ones; it is a skip.
@@ -51,6 +51,8 @@ class Scoreboard:
         self.failed = memory[13 * count : 14 * count]
         # Which earlier tests its retry needs.
         self.retries = memory[14 * count : 15 * count]
+        # A checksum of its last failure that has counted.
+        self.counted = memory[15 * count : 19 * count].cast("I")
         # One value: the time for which retries have repeated their groups.
         self.retries_s = memory[-7:-3].cast("f")
         # Flags for the run: there is such a failure; a test has stopped its session out of order; a stop has counted.
