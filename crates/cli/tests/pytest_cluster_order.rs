@@ -154,7 +154,9 @@ fn retry_on_another_worker_follows_its_class() {
 class TestCart:
     def test_adds(self): stock().append('ink')
     def test_checks(self): assert 'ink' not in stock()";
-    let options = "--retries 1 --retry-elsewhere require --confirm-failures off";
-    let Some((_, done)) = run(&[FILLS, ("b", body)], options) else { return };
-    done.exits(1).says("4 selected = 3 passed + 1 failed").says("attempt 2 of 2");
+    // The confirmation of a failure takes the test out of its group.
+    for options in ["--retry-elsewhere require --confirm-failures off", "--confirm-failures auto"] {
+        let Some((_, done)) = run(&[FILLS, ("b", body)], &format!("--retries 2 {options}")) else { return };
+        done.exits(1).says("4 selected = 3 passed + 1 failed").says("attempt 3 of 3");
+    }
 }

@@ -25,14 +25,14 @@ fn took_blame(attempt: &Attempt) -> bool {
 }
 
 /// Returns true if a test of a suite has first failed on another worker, and earlier tests are a likely cause: those of
-/// its group, or the users of a fixture whose teardown has failed. Only that worker knows which they are.
+/// its group, or the users of a fixture whose teardown has failed. Only that worker knows which they are. A test that
+/// has failed on two workers may have lost its group to a confirmation.
 pub(crate) fn has_left_its_cause(run: &Run, task: &Task, worker: Option<&str>) -> bool {
-    let first = task.attempts().iter().find(|attempt| outcome_of(attempt) == Outcome::Failed);
-    let Some(first) = first.filter(|first| run.is_suite() && Some(first.worker.as_str()) != worker) else {
-        return false;
-    };
+    let mut failures = task.attempts().iter().filter(|attempt| outcome_of(attempt) == Outcome::Failed);
+    let Some(first) = failures.next().filter(|_| run.is_suite()) else { return false };
     let detail = first.report.as_ref().and_then(|report| report.detail.as_ref());
-    run.stays_whole(task.group()) || detail.is_some_and(|detail| detail.phase == "teardown")
+    let has_cause = run.stays_whole(task.group()) || detail.is_some_and(|detail| detail.phase == "teardown");
+    (has_cause && Some(first.worker.as_str()) != worker) || failures.any(|later| later.worker != first.worker)
 }
 
 /// Returns true if the attempt has crashed, and was not killed from outside.
