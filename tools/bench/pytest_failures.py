@@ -38,11 +38,13 @@ SUITES: dict[str, tuple[Files, list[str]]] = {
     "long-suite": ({f"test_{number:02}.py": module(100) for number in range(30)} | {"test_25.py": module(100, "number < 99")}, []),
     "exit-first": (modules() | {"test_5.py": module(100, "number < 99")}, ["-x"]),
     "every-tenth": (modules("number % 10"), []),
+    "retries": (modules("number % 10"), []),
     "one-file": ({"test_0.py": module(800, "number % 10")}, []),
     "no-server": (modules(argument="server") | {"conftest.py": SERVER}, ["--tb=short"]),
     "broken-program": ({f"test_{number:02}.py": module(20, PROGRAM) for number in range(40)}, ["--tb=short"]),
     "all-broken": ({f"test_{number:02}.py": module(450, "False") for number in range(20)}, ["--tb=line"]),
 }
+MUSTER_OPTIONS = {"retries": ["--retries", "2"]}
 
 
 def run(place: Place, at: Path, argv: list[str]) -> tuple[float, set[str]]:
@@ -59,7 +61,7 @@ def measure(place: Place, name: str, rounds: int) -> None:
     files, arguments = SUITES[name]
     at = place.make(name, files)
     plain = [str(place.python), "-m", "pytest", "-q", *arguments]
-    muster = [place.muster, "run", "--python", str(place.python), "--slots", "2", "--", *arguments]
+    muster = [place.muster, "run", "--python", str(place.python), "--slots", "2", *MUSTER_OPTIONS.get(name, ()), "--", *arguments]
     times: list[list[float]] = []
     for _ in range(rounds):
         for history in (place.work / "state", at / ".pytest_cache"):
