@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from muster_pytest.checks import Entry, Result
 
+# The narrower one comes first: if the file takes too long, the class may still be repeated.
 SETUPS = ((pytest.Class, "class"), (pytest.File, "module"))
 # Tests replace this.
 _file = open
@@ -44,7 +45,7 @@ class Retries:
         """Call after a failure. Its retry may come to another process."""
         keys, position = self.runner.teardowns.failed - {OTHER}, self.sequence.last
         if not keys or not self.runner.checks.repairs.directory:
-            # Repeated tests would add to their data.
+            # In a database, repeated tests would add their data a second time.
             self.sequence.board.retries[position] |= OF_GROUP * (not self.runner.checks.had_data)
             return
         self.sequence.board.retries[position] |= OF_FIXTURE
@@ -91,7 +92,7 @@ class Retries:
         return filter(self.sequence.board.has_ended, members)
 
     def of_fixture(self, entry: Entry) -> set[int]:
-        """The same. All earlier ones, if it is not known which of them use the fixture."""
+        """The positions of the fixture's earlier tests. All earlier ones, if it is not known which of them use it."""
         if not self.needs(entry, OF_FIXTURE):
             return set()
         position = self.sequence.positions[entry["item"]]

@@ -37,7 +37,7 @@ impl Suspects {
         let message =
             format!("its program ended with {crash} while it ran beside other tests; alone, each of them passes");
         // By the exit code, the coordinator knows that a retry needs the other tests.
-        let exit_code = exit_code.or(Some(SIGNAL_BASE.saturating_add_unsigned(signal)));
+        let exit_code = exit_code.or_else(|| Some(SIGNAL_BASE.saturating_add_unsigned(signal)));
         has_passed.then(|| TestResult { outcome: Outcome::Failed, message, exit_code, ..result.clone() })
     }
 
