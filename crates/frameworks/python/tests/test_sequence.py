@@ -292,12 +292,12 @@ def test_a_confirmed_failure_may_name_another_temporary_directory(suite, keeper)
         assert "doubtful" not in again.fork(0, 2).run(name)[0]
 
 
-def test_a_confirmed_failure_is_final_behind_later_files(suite, keeper):
+@pytest.mark.parametrize(("later", "is_doubtful"), [("test_b.py::test_0", False), ("test_a.py::test_1", True)])
+def test_a_confirmed_failure_is_final_behind_later_files(suite, keeper, later, is_doubtful):
     folder = suite(test_a="def test_0(): assert False\ndef test_1(): pass", test_b="def test_0(): pass")
     cache(folder, "confirmed_failures", ["('test_a.py::test_0', 1, 'assert False')"])
-    broken, of_its_file, of_another = keeper.load(env=LOCAL)
-    doubts = ["doubtful" in keeper.fork(0, 2).run(later, broken)[1] for later in (of_another, of_its_file)]
-    assert doubts == [False, True]
+    broken = keeper.load(env=LOCAL)[0]
+    assert ("doubtful" in keeper.fork(0, 2).run(later, broken)[1]) == is_doubtful
 
 
 def test_a_dependent_file_joins_the_earlier_ones(suite, keeper):
@@ -319,9 +319,15 @@ def test_slow_earlier_files_are_not_repeated(suite, keeper, env, cure):
 def test_a_failure_from_outside_is_checked_even_in_order(suite, keeper):
     suite(test_a="import sqlite3\ndef test_0(): open('gone')\ndef test_1(): sqlite3.connect(':memory:').execute('drop table t')")
     names = keeper.load("--maxfail=5", env={"MUSTER_FAILURES_MAX": "0"})
-    assert "doubtful" not in keeper.fork(0, 1).run(names[0])[0]
     results = keeper.fork(0, 2).run(*names)
     assert [(result["doubtful"], result["shares_check"], result["may_stop"]) for result in results] == [(True, True, True)] * 2
+
+
+def test_a_failure_from_outside_is_final_in_one_slot_and_so_is_its_retry(suite, keeper):
+    suite(test_a="def test_0(): open('gone')")
+    names = keeper.load()
+    results = [keeper.fork(0, slots).run(*names)[0] for slots in (1, 2)]
+    assert [(result["outcome"], "doubtful" in result) for result in results] == [("failed", False)] * 2
 
 
 def test_watching_for_overwrites_survives_a_replaced_open(suite, keeper):
