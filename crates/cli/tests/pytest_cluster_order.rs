@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::support::nodes::Nodes;
-use crate::support::{Done, Sandbox};
+use crate::support::{Done, Running, Sandbox};
 
 /// The code of a test does not show muster what these functions share.
 const SHOP: &str = "\
@@ -20,7 +20,13 @@ fn run(tests: &[(&str, &str)], options: &str) -> Option<(Sandbox, Done)> {
     let python = crate::support::python::python()?;
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
-    let _workers: Vec<_> = tests.iter().map(|(name, _)| nodes.worker(&sandbox, name, "--slots 1")).collect();
+    let _workers = spread(&sandbox, &nodes, tests);
+    let done = run_project(&sandbox, &nodes, python, options);
+    Some((sandbox, done))
+}
+
+/// Writes the project, and returns its workers.
+fn spread(sandbox: &Sandbox, nodes: &Nodes, tests: &[(&str, &str)]) -> Vec<Running> {
     sandbox.write("project/pytest.ini", "[pytest]\npythonpath = shop\n");
     sandbox.write("project/shop/shop.py", SHOP.replace("$DIR", &sandbox.path("").to_string_lossy()));
     for (name, body) in tests {
@@ -28,15 +34,18 @@ fn run(tests: &[(&str, &str)], options: &str) -> Option<(Sandbox, Done)> {
         let text = format!("{head}def test_{name}():\n    meet('{name}', {})\n    {body}\n", tests.len());
         sandbox.write(&format!("project/test_{name}.py"), text);
     }
-    let done = run_project(&sandbox, &nodes, python, options);
-    Some((sandbox, done))
+    tests.iter().map(|(name, _)| nodes.worker(sandbox, name, "--slots 1")).collect()
 }
 
 fn run_project(sandbox: &Sandbox, nodes: &Nodes, python: &Path, options: &str) -> Done {
+    start_project(sandbox, nodes, python, options).wait()
+}
+
+fn start_project(sandbox: &Sandbox, nodes: &Nodes, python: &Path, options: &str) -> Running {
     let line = format!("{} --python {} {options}", nodes.line("run"), python.display());
     let mut command = sandbox.muster(line.split_whitespace());
     command.current_dir(sandbox.path("project"));
-    sandbox.start_command("run", command).wait()
+    sandbox.start_command("run", command)
 }
 
 const FILLS: (&str, &str) = ("a", "stock().append('pen')");
@@ -159,4 +168,39 @@ class TestCart:
         let Some((_, done)) = run(&[FILLS, ("b", body)], &format!("--retries 2 {options}")) else { return };
         done.exits(1).says("4 selected = 3 passed + 1 failed").says("attempt 3 of 3");
     }
+}
+
+/// Kills all workers while the failure of a test with this body waits for its check. A new worker ends the run.
+fn lose_before_check(check: &str) -> Option<Done> {
+    let body = format!(
+        "pass
+pytestmark = pytest.mark.xdist_group('b')
+def test_adds(): stock().append('ink')
+def test_checks(): {check}
+def test_waits():
+    while not os.path.exists(checked): time.sleep(0.01)"
+    );
+    let python = crate::support::python::python()?;
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    let workers = spread(&sandbox, &nodes, &[FILLS, ("b", &body)]);
+    let run = start_project(&sandbox, &nodes, python, "");
+    run.until_stdout(|shown| shown.contains("3 of 5 · 1 to check"));
+    workers.into_iter().for_each(|worker| drop(worker.kill()));
+    crate::support::until(|| nodes.leased(&sandbox) == 0, || "the tests of killed workers to be lost".to_owned());
+    sandbox.write("checked", "");
+    let _worker = nodes.worker(&sandbox, "c", "--slots 1");
+    Some(run.wait())
+}
+
+#[test]
+fn lost_check_does_not_hide_a_failure() {
+    let Some(done) = lose_before_check("assert 'ink' not in stock()") else { return };
+    done.exits(1).says("5 selected = 4 passed + 1 failed");
+}
+
+#[test]
+fn lost_check_repeats_the_files_of_other_workers() {
+    let Some(done) = lose_before_check("assert 'pen' in stock()") else { return };
+    done.exits(0).says("5 selected = 5 passed");
 }

@@ -83,13 +83,15 @@ fn runs_together(run: &Run, program: &str) -> bool {
     programs.any(|one| one.together && (one.name == program || one.name.is_empty()))
 }
 
+/// Returns true if the task is open, and its last attempt was interrupted.
+pub(crate) fn was_lost(task: &Task) -> bool {
+    let last = task.attempts().last().map(outcome_of);
+    task.result().is_none() && matches!(last, Some(Outcome::Lost | Outcome::Preempted))
+}
+
 /// Returns the names of the tests that have passed in a program that was interrupted, the nearest ones if there are many.
 /// Only the first of its remaining tests gets them, for all. So does a test that was killed, because its retry moves.
 pub(crate) fn before_loss(run: &Run, index: u32, task: &Task, item: &str) -> Vec<String> {
-    let was_lost = |task: &Task| {
-        let last = task.attempts().last().map(outcome_of);
-        task.result().is_none() && matches!(last, Some(Outcome::Lost | Outcome::Preempted))
-    };
     let was_killed =
         task.attempts().last().is_some_and(|last| outcome_of(last) == Outcome::Crashed && !is_own_crash(last));
     let is_apart = |(program, _): &(&str, &str)| (was_killed || was_lost(task)) && runs_together(run, program);

@@ -120,7 +120,8 @@ pub fn task_spec(run: &Run, index: u32) -> Option<TaskSpec> {
 }
 
 /// Returns the current lease of a task, as the message for its worker.
-pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
+/// `was_doubtful` says that a failure of the task has waited for its check.
+pub fn lease(state: &State, at: TaskRef, was_doubtful: bool) -> Option<LeaseMessage> {
     let run = state.run(at.run)?;
     let task = run.task(at.index)?;
     let held = task.lease()?;
@@ -128,7 +129,9 @@ pub fn lease(state: &State, at: TaskRef) -> Option<LeaseMessage> {
     let options = run.options();
     let batched = !spec.item.is_empty() && run.has_programs();
     let worker = state.session(held.session).map(|held| held.name());
-    let needs_check = company::needs_check(run, at.index, task) || company::has_left_its_cause(run, task, worker);
+    let has_lost_check = was_doubtful && run.is_suite() && company::was_lost(task);
+    let needs_check =
+        has_lost_check || company::needs_check(run, at.index, task) || company::has_left_its_cause(run, task, worker);
     let is_doubted = !spec.item.is_empty() && needs_check;
     let last_failure = company::last_failure(task, is_doubted).filter(|_| !spec.item.is_empty()).unwrap_or_default();
     // The worker of the first attempt knows the program's other tests.

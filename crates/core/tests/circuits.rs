@@ -228,7 +228,7 @@ fn confirmation_names_only_safe_files() {
         world.finish(index, outcome).expect("taken");
     }
     assert_eq!(world.grant(6, 2), 1);
-    let lease = muster_core::view::lease(&world.state, TaskRef::at(1, 6)).expect("leased");
+    let lease = muster_core::view::lease(&world.state, TaskRef::at(1, 6), false).expect("leased");
     assert_eq!(lease.earlier_files, ["d.py", "a.py"]);
 }
 

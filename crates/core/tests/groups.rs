@@ -265,7 +265,7 @@ fn lease_has_needs_and_alone_flag() {
     let mut world = World::with_run(options, vec![item.clone(), other.clone()]);
     let session = world.register_as(hello("w", 2, 2));
     world.schedule();
-    let lease = |world: &World, index| view::lease(&world.state, TaskRef::at(1, index)).expect("leased");
+    let lease = |world: &World, index| view::lease(&world.state, TaskRef::at(1, index), false).expect("leased");
     let (a, b) = (lease(&world, 0), lease(&world, 1));
     assert_eq!((a.item.as_str(), a.group, a.isolate, a.command), ("t.py::a", 7, false, None));
     assert_eq!((b.item.as_str(), b.group), ("t.py::b[long]", 0));
@@ -293,7 +293,7 @@ fn isolated_rerun_uses_no_budget() {
     let mut world = World::with_run(options, vec![item("a"), item("b")]);
     world.register_as(hello("w", 2, 2));
     world.schedule();
-    let lease = |world: &World, index| view::lease(&world.state, TaskRef::at(1, index)).expect("leased");
+    let lease = |world: &World, index| view::lease(&world.state, TaskRef::at(1, index), false).expect("leased");
     assert!(lease(&world, 0).batched && !lease(&world, 0).isolate);
     for index in [0, 1] {
         let held = world.lease(index);

@@ -146,7 +146,7 @@ fn worker_says_if_need_is_an_amount() {
     let resources = vec![Resource { name: "license".into(), amount: 3 }];
     let counts = world.register_as(RegisterWorker { resources, ..hello.clone() });
     assert_eq!(world.schedule(), 1, "two of three are held");
-    let lease = view::lease(&world.state, TaskRef::at(1, 0)).expect("it is leased");
+    let lease = view::lease(&world.state, TaskRef::at(1, 0), false).expect("it is leased");
     assert_eq!(lease.holds, [Resource { name: "license".into(), amount: 2 }]);
     let compares = world.register_as(RegisterWorker { name: "compares".into(), labels: needs("2"), ..hello });
     assert_eq!(world.schedule(), 1);

@@ -66,7 +66,7 @@ fn group_waits_for_the_amounts_of_all_its_tests() {
         world.finish(ended, Outcome::Passed).expect("leased");
         assert_eq!(grant(&mut world), next, "after {ended}");
     }
-    assert_eq!(view::lease(&world.state, TaskRef::at(1, 1)).expect("leased").holds, gpus(2));
+    assert_eq!(view::lease(&world.state, TaskRef::at(1, 1), false).expect("leased").holds, gpus(2));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use crate::{State, view};
 use muster_proto::Message;
 use muster_proto::v1::{CancelMode, Lease, Leases, Revoke, TaskRef};
 
+use super::doubts::Doubts;
 use super::limits::{CONTEXTS_TOLD_MAX, LEASES_MESSAGE_BYTES_MAX};
 
 /// Runs whose directory and environment were already sent on a stream.
@@ -50,10 +51,12 @@ impl SentRuns {
 
 /// Returns the messages that bring these leases to their session. Leaves out leases that are no longer the current ones
 /// of their tasks.
-pub(super) fn leases(state: &State, told: &mut SentRuns, granted: &[(u64, TaskRef)]) -> Vec<Leases> {
+pub(super) fn leases(state: &State, doubts: &Doubts, told: &mut SentRuns, granted: &[(u64, TaskRef)]) -> Vec<Leases> {
     let mut messages = Vec::new();
     let (mut message, mut bytes) = (Leases::default(), 0);
-    let current = |(token, task): &(u64, TaskRef)| view::lease(state, *task).filter(|lease| lease.token == *token);
+    let current = |(token, task): &(u64, TaskRef)| {
+        view::lease(state, *task, doubts.has(*task)).filter(|lease| lease.token == *token)
+    };
     let mut leases: Vec<Lease> = granted.iter().filter_map(current).collect();
     mark_ends_of_programs(&mut leases);
     for lease in leases {

@@ -36,6 +36,7 @@ impl<C: Caller> Leader<C> {
         }
         self.repeat_hellos();
         self.recalls.tick(now.state, now.ms());
+        self.doubts.forget_ended(now.state);
         self.plan_due = true;
     }
 

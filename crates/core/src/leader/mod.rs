@@ -20,6 +20,7 @@ mod action;
 mod applied;
 mod deadlines;
 mod dispatch;
+mod doubts;
 pub mod expiry;
 pub mod limits;
 pub mod liveness;
@@ -42,6 +43,7 @@ use muster_proto::v1::command::Kind;
 
 use crate::State;
 pub use action::{Action, Caller, CloseReason, Notice, Unanswered};
+use doubts::Doubts;
 pub use expiry::expire_leases;
 pub use liveness::{Liveness, Timing, Verdicts};
 pub use load::{Gauges, Level, Load, Usage};
@@ -91,6 +93,7 @@ pub struct Leader<C> {
     waiting_hellos: Vec<(u64, u64)>,
     liveness: Liveness,
     recalls: Recalls,
+    doubts: Doubts,
     /// Runs without tasks that wait for a lease. Workers that hold leases of these runs know that.
     drained: BTreeSet<u64>,
     load: Load,
@@ -115,6 +118,7 @@ impl<C: Caller> Leader<C> {
             waiting_hellos: Vec::new(),
             liveness: Liveness::new(timing),
             recalls: Recalls::default(),
+            doubts: Doubts::default(),
             drained: BTreeSet::new(),
             load: Load::default(),
             actions: VecDeque::new(),

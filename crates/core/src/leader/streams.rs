@@ -145,7 +145,7 @@ impl<C: Caller> Leader<C> {
     /// Sends leases to a session. A session without a stream gets them when it reconnects.
     pub(super) fn send_leases(&mut self, state: &State, session: u64, granted: &[(u64, TaskRef)]) {
         let Some(info) = self.sessions.get_mut(&session).filter(|info| info.stream.is_some()) else { return };
-        for leases in dispatch::leases(state, &mut info.sent, granted) {
+        for leases in dispatch::leases(state, &self.doubts, &mut info.sent, granted) {
             self.send(session, Message::Leases(leases));
         }
     }

@@ -90,8 +90,10 @@ impl<C: Caller> Leader<C> {
             info.doubtful_us.retain(|token, _| known.holds(*token));
         }
         let doubtful: BTreeSet<_> = started.doubtful.iter().copied().collect();
-        let held = attempts.iter().filter(|(token, _)| doubtful.contains(token));
-        held.for_each(|(token, _)| self.recalls.doubted(session, *token));
+        for (token, task) in attempts.iter().filter(|(token, _)| doubtful.contains(token)) {
+            self.recalls.doubted(session, *token);
+            self.doubts.note(*task);
+        }
         let postponed: BTreeSet<_> = started.postponed.iter().collect();
         let (waiting, attempts): (Vec<_>, _) = attempts.into_iter().partition(|(token, _)| postponed.contains(token));
         self.notify(Notice::Started { session, worker: Arc::clone(&known.name), attempts, doubtful });
