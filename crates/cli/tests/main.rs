@@ -25,6 +25,7 @@ mod project_data;
 mod pytest;
 mod pytest_amounts;
 mod pytest_cluster;
+mod pytest_cluster_moved;
 mod pytest_cluster_order;
 mod pytest_crashes;
 mod pytest_exit;

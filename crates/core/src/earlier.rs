@@ -44,7 +44,7 @@ pub fn list(
 }
 
 /// Returns the duration of an attempt that has run its test, and whether the test has ended its process.
-fn ending(attempt: &Attempt) -> Option<(u64, bool)> {
+pub(crate) fn ending(attempt: &Attempt) -> Option<(u64, bool)> {
     let wall_us = attempt.report.as_ref()?.wall_us;
     match outcome_of(attempt) {
         Outcome::Passed | Outcome::Failed | Outcome::Skipped => Some((wall_us, false)),
@@ -54,7 +54,7 @@ fn ending(attempt: &Attempt) -> Option<(u64, bool)> {
 }
 
 /// A repeated test has no lease. So it must need no lock and no resource, and no label that the checked test does not need.
-fn may_repeat(task: &Task, checked: &Task) -> bool {
+pub(crate) fn may_repeat(task: &Task, checked: &Task) -> bool {
     let is_met = |need| checked.fit().is_some_and(|fit| fit.needs.contains(need));
     task.fit().is_none_or(|fit| !fit.is_demanding() && fit.resources.is_empty() && fit.needs.iter().all(is_met))
 }

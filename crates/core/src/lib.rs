@@ -21,6 +21,7 @@ pub mod history;
 pub mod invariants;
 pub mod leader;
 pub mod limits;
+mod moved_groups;
 pub mod planted;
 pub mod schedule;
 pub mod snapshot;

@@ -102,6 +102,10 @@ pub const CIRCUIT_REASON_BYTES_MAX: usize = 512;
 pub const EARLIER_FILES_US: u64 = 30_000_000;
 /// Earlier tests in which those files are looked for.
 pub const EARLIER_FILES_TESTS_MAX: usize = 10_000;
+/// Time of the earlier tests that are repeated when their group moves to another worker.
+pub const MOVED_GROUP_US: u64 = 30_000_000;
+/// Tests of other groups after which no further member of such a group is looked for.
+pub const MOVED_GROUP_GAP_MAX: usize = 1_000;
 /// A list of earlier tests ends once their names have this size. The worker then asks for the rest.
 pub const EARLIER_LIST_BYTES: usize = 256 << 10;
 /// Failures of a run that another worker may be asked to confirm, even if `CONFIRMATIONS_PERCENT` allows fewer.

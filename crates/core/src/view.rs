@@ -10,6 +10,7 @@ use muster_proto::v1::{
 use crate::State;
 use crate::cause;
 use crate::company::{self, Ran};
+use crate::moved_groups;
 use crate::state::{Circuit, Phase, Run, Session, Task, Tenant};
 
 /// Returns the summary of a run, without its tasks.
@@ -165,6 +166,7 @@ pub fn lease(state: &State, at: TaskRef, was_doubtful: bool) -> Option<LeaseMess
         company,
         earlier_files: files(Ran::OnItsWorker),
         files_elsewhere: files(Ran::Elsewhere),
+        group_before: worker.map_or_else(Vec::new, |worker| moved_groups::to_repeat(run, at.index, task, worker)),
         group_goes_on: state.index.next_of_group(at.run, task.group()).any(|next| !run.take_turns(at.index, next)),
         holds: state.session(held.session).map_or_else(Vec::new, |session| held_by(session, run, task)),
     })

@@ -309,6 +309,7 @@ impl<'a> Session<'a> {
             company: lease.company,
             earlier_files: lease.earlier_files,
             files_elsewhere: lease.files_elsewhere,
+            group_before: lease.group_before,
             needs_more: false,
             has_crashed: lease.has_crashed,
             last_failure: lease.last_failure,

@@ -17,12 +17,14 @@ from muster_pytest.gaps import Gaps
 from muster_pytest.listing import Stand
 from muster_pytest.overwrites import Overwrites
 from muster_pytest.repairs import Repairs
-from muster_pytest.scoreboard import DOUBTED, IN_ORDER, ONLY_TIMED, SKIPPED
+from muster_pytest.scoreboard import DOUBTED, HAD_DATA, IN_ORDER, ONLY_TIMED, SKIPPED
 from muster_pytest.sequence import AnySequence, Sequence
 from muster_pytest.traces import Traces
 from muster_pytest.warm_up import WarmUp
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     import pytest
 
     from muster_pytest.environment import Context
@@ -48,6 +50,7 @@ class Checks:
     def __init__(self, config: pytest.Config, context: Context, tests: dict[str, pytest.Item], kept: journal.Journal) -> None:
         self.config, self.context, self.tests, self.journal = config, context, tests, kept
         self.sequence = (AnySequence if context.independent else Sequence)(tests, context.only_worker, context.slots)
+        self.names = shape.Names(tests, context.list_shape)
         self.confirmed = reordered.remembered(config, reordered.CONFIRMED)
         self.overwrites = Overwrites(context.directory, str(config.rootpath))
         self.has_begun = False
@@ -103,11 +106,16 @@ class Checks:
 
     def note_earlier(self, earlier: list[dict[str, Any]]) -> None:
         """On a cluster, the first test of a shared check brings the tests that other workers have run."""
-        self.sequence.knows_earlier, names = True, shape.Names(self.tests, self.context.list_shape)
+        self.sequence.knows_earlier = True
+        for name, test in self.own_names(earlier):
+            self.sequence.note_elsewhere(name, test["whole_group"], test["wall_us"])
+
+    def own_names(self, earlier: list[dict[str, Any]]) -> Iterator[tuple[str, dict[str, Any]]]:
+        """Tests of other workers with the names that they have here. Unknown ones are left out."""
         for test in earlier:
-            name = test["item"] if test["item"] in self.tests else names.own(test["item"], test["index"])
+            name = test["item"] if test["item"] in self.tests else self.names.own(test["item"], test["index"])
             if name in self.tests:
-                self.sequence.note_elsewhere(name, test["whole_group"], test["wall_us"])
+                yield name, test
 
     def has_company(self) -> bool:
         """Whether other tests may have run beside the last one."""
@@ -200,6 +208,8 @@ class Checks:
         self.sequence.took(entry["item"], seconds)
         self.times.note(entry["item"], entry.get("whole_group", 0), seconds)
         self.start_s = start_s
+        if self.had_data:
+            self.sequence.board.retries[self.sequence.last] |= HAD_DATA
         if self.traces.are_left(start_s, has_failed=result["outcome"] == "failed"):
             self.sequence.board.traces[self.sequence.last] = 1
         self.warm_up.note(self.sequence.last, self.traces.filled, seconds)

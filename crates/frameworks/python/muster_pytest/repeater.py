@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from muster_pytest import attempts, capture, limits, visits
 from muster_pytest.retries import Retries
+from muster_pytest.scoreboard import HAD_DATA
 from muster_pytest.tallies import Tallies
 from muster_pytest.watchdog import Watchdog
 
@@ -45,12 +46,26 @@ class Repeater:
         sequence = self.runner.checks.sequence
         # A suite in one process gets no new one for a retry.
         missing = self.retries.of_group(entry) | (self.retries.of_fixture(entry) if self.runner.is_whole else set())
+        missing |= self.of_moved_group(entry)
         if sequence.board.refused[sequence.positions[entry["item"]]]:
             # It may need what its class or group has left in the runner that has refused it.
             missing |= sequence.missing_of_group(entry["item"], entry.get("whole_group", 0))
         if before := self.runner.checks.tests_at(missing):
             self.run(entry, before, item)
         return bool(before)
+
+    def of_moved_group(self, entry: Entry) -> set[int]:
+        """The positions of the tests whose worker was lost or drained. Without them, this one might pass wrongly."""
+        if "group_before" not in entry or self.runner.context.independent:
+            return set()
+        sequence = self.runner.checks.sequence
+        names = self.runner.checks.own_names(entry["group_before"])
+        positions = {sequence.positions[name] for name, _ in names if name not in sequence.ran}
+        if sequence.last >= 0 and sequence.board.groups[sequence.last] == entry.get("whole_group"):
+            # Tests that were left out must not follow later ones.
+            positions = {position for position in positions if position > sequence.last}
+        # This worker may have run them before its restart, and they would add their data a second time.
+        return set() if any(sequence.board.retries[position] & HAD_DATA for position in positions) else positions
 
     def run(self, entry: Entry, before: list[tuple[str, pytest.Item]], item: pytest.Item | None) -> bool:
         """`item` comes next. False if some tests were left out."""

@@ -7,7 +7,7 @@ from collections import deque
 
 import pytest
 
-from muster_pytest import capture, contacts, editable, elsewhere, environment, limits, outcome, output, pools, shape, stand_in, timing
+from muster_pytest import capture, contacts, editable, elsewhere, environment, limits, outcome, output, pools, stand_in, timing
 from muster_pytest import logged, usage, visits, wire
 from muster_pytest.added import Added
 from muster_pytest.artifacts import Screenshots
@@ -40,7 +40,6 @@ class Runner:
         self.config = session.config
         self.context = context
         self.tests = tests
-        self.names = shape.Names(tests, context.list_shape)
         self.journal = kept
         self.places = outcome.Places(session.config)
         self.renderer = output.Renderer(session.config)
@@ -145,7 +144,7 @@ class Runner:
         if kind == "run":
             for entry in message["items"]:
                 if entry["item"] not in self.tests:
-                    entry["item"] = self.names.own(entry["item"], entry.get("index", 0))
+                    entry["item"] = self.checks.names.own(entry["item"], entry.get("index", 0))
             if not self.leaving:
                 self.given.extend(message["items"])
             self.wanting = self.drained = False

@@ -25,6 +25,8 @@ DOUBTED, ONLY_TIMED, IN_ORDER, SKIPPED = 1, 2, 4, 8
 STOPPED = 16
 # What a retry repeats: the earlier tests of its group, or those of the shared fixture whose teardown has failed.
 OF_GROUP, OF_FIXTURE = 1, 2
+# It has used a database or data file, so it is not repeated for the rest of its group.
+HAD_DATA = 4
 
 
 class Scoreboard:

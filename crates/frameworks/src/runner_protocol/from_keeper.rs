@@ -96,6 +96,9 @@ pub struct Item {
     /// With `in_order`, on a cluster: the tests up to the last one of this batch that have ended on other workers.
     #[serde(default, skip_serializing_if = "is_default")]
     pub earlier: Option<Vec<EarlierTest>>,
+    /// Without `in_order`: tests of its group whose worker was lost or drained. A runner repeats those that it has not run.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub group_before: Vec<EarlierTest>,
     /// With `in_order`: these tests were killed from outside. They run before it like tests that have ended.
     #[serde(default, skip_serializing_if = "is_default")]
     pub killed: Vec<String>,

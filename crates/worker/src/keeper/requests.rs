@@ -23,6 +23,7 @@ impl Keeper {
             keeper_request::Kind::Start(mut start) => {
                 self.runners.has_work(&start);
                 self.runners.interrupted.resume(&mut start);
+                self.note_moved_group(&mut start);
                 if self.runs_one_at_a_time(&start) && !needs_one_slot(&start.env) {
                     start.slots = u32::try_from(self.slots.len()).unwrap_or(u32::MAX);
                 }

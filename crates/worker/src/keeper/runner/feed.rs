@@ -168,6 +168,7 @@ impl Keeper {
         let paths: Vec<(String, String)> =
             batch.iter().map(|start| paths_of(start, &self.options.metrics_dir)).collect();
         make_output_directories(&paths);
+        let mut last_group = 0;
         let items: Vec<Item> = batch
             .iter()
             .zip(paths)
@@ -179,6 +180,7 @@ impl Keeper {
                 let (token, item, confirms) = (start.token, start.item.clone(), start.confirms);
                 let settled = self.runners.checked.is_settled(start);
                 let earlier_files = if start.needs_more { start.earlier_files.clone() } else { Vec::new() };
+                let begins_group = !in_order && std::mem::replace(&mut last_group, start.group) != start.group;
                 Item {
                     token,
                     item,
@@ -189,6 +191,7 @@ impl Keeper {
                     catches_up,
                     earlier_files,
                     earlier: earlier.take(),
+                    group_before: if begins_group { self.runners.moved_groups.before(start) } else { Vec::new() },
                     killed: if in_order { self.runners.killed.to_repeat(run) } else { Vec::new() },
                     wide,
                     whole_group,

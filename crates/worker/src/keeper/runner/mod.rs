@@ -28,6 +28,7 @@ mod interrupted;
 mod killed;
 mod leftovers;
 mod limit;
+mod moved_groups;
 mod order;
 mod parts;
 mod pick;
@@ -83,6 +84,7 @@ pub(super) struct Runners {
     checked: doubt::Checked,
     suspects: Suspects,
     killed: killed::Killed,
+    moved_groups: moved_groups::MovedGroups,
     crashes: crashes::Crashes,
     hangs: hangs::Hangs,
     pub(super) earlier: earlier_tests::Earlier,
@@ -135,6 +137,7 @@ impl Runners {
         self.with_locks.remove(&run);
         self.suspects.forget(run);
         self.killed.forget(run);
+        self.moved_groups.forget(run);
         self.crashes.forget(run);
         self.hangs.forget(run);
         self.earlier.forget(run);

@@ -1,0 +1,102 @@
+//! Tests of pytest classes on a cluster that lose their worker, and with it what their first tests have left in memory.
+
+use crate::support::nodes::Nodes;
+use crate::support::{Done, Running, Sandbox, until};
+
+/// In pytest, the last test fails. The test that calls `wait` ends only when the file `go` exists.
+const CART: &str = "\
+import os, time
+def note(name):
+    with open('$DIR/ran', 'a') as file: file.write(name + '\\n')
+def wait():
+    open('$DIR/waits', 'w').close()
+    while not os.path.exists('$DIR/go'): time.sleep(0.01)
+class TestCart:
+    items = []
+    def test_adds(self):
+        note('adds')
+        self.items.append('ink')
+        $ADDS
+    def test_pays(self):
+        note('pays')
+        $PAYS
+    def test_is_empty(self):
+        note('is_empty')
+        assert not self.items
+";
+
+struct Cluster {
+    nodes: Nodes,
+    sandbox: Sandbox,
+}
+
+impl Cluster {
+    /// Returns once the worker `a` is in the test with this marker.
+    fn waiting_in(test: &str, suite: &str, options: &str) -> Option<(Self, Running, Running)> {
+        let python = crate::support::python::python()?;
+        let sandbox = Sandbox::new();
+        let nodes = Nodes::start(&sandbox, 1);
+        let suite = suite.replace("$DIR", &sandbox.path("").to_string_lossy()).replace(test, "wait()");
+        sandbox.write("project/pytest.ini", "[pytest]\n");
+        sandbox.write("project/test_cart.py", suite.replace("$ADDS", "").replace("$PAYS", ""));
+        let worker = nodes.worker(&sandbox, "a", "--slots 1");
+        let line = format!("{} --python {} {options}", nodes.line("run"), python.display());
+        let mut command = sandbox.muster(line.split_whitespace());
+        command.current_dir(sandbox.path("project"));
+        let run = sandbox.start_command("run", command);
+        until(|| sandbox.path("waits").exists(), || "the test to wait".to_owned());
+        Some((Self { nodes, sandbox }, worker, run))
+    }
+
+    fn worker(&self, name: &str) -> Running {
+        self.nodes.worker(&self.sandbox, name, "--slots 1")
+    }
+
+    fn lose(&self, worker: Running) {
+        drop(worker.kill());
+        until(|| self.nodes.leased(&self.sandbox) == 0, || "the tests of the worker to be lost".to_owned());
+    }
+}
+
+/// Kills the worker in the second test. The worker with this name ends the run.
+fn lose_in_the_middle(suite: &str, options: &str, next: &str) -> Option<(Vec<String>, Done)> {
+    let (cluster, worker, run) = Cluster::waiting_in("$PAYS", suite, options)?;
+    run.until_stdout(|shown| shown.contains("1 of 3"));
+    cluster.lose(worker);
+    cluster.sandbox.write("go", "");
+    let _worker = cluster.worker(next);
+    let done = run.wait();
+    Some((cluster.sandbox.lines("ran"), done))
+}
+
+#[test]
+fn lost_worker_does_not_hide_a_failure() {
+    for next in ["b", "a"] {
+        let Some((_, done)) = lose_in_the_middle(CART, "", next) else { return };
+        done.exits(1).says("3 selected = 2 passed + 1 failed");
+    }
+}
+
+#[test]
+fn class_begins_again_only_once() {
+    let Some((ran, done)) = lose_in_the_middle(&CART.replace("assert not", "assert"), "", "b") else { return };
+    done.exits(0).says("3 selected = 3 passed");
+    assert_eq!(ran, ["adds", "pays", "adds", "pays", "is_empty"]);
+}
+
+#[test]
+fn independent_tests_are_not_repeated() {
+    let Some((ran, done)) = lose_in_the_middle(CART, "--independent --group-by class", "b") else { return };
+    done.exits(0).says("3 selected = 3 passed");
+    assert_eq!(ran, ["adds", "pays", "pays", "is_empty"]);
+}
+
+#[test]
+fn drained_worker_does_not_hide_a_failure() {
+    let Some((cluster, _worker, run)) = Cluster::waiting_in("$PAYS", CART, "") else { return };
+    cluster.sandbox.run(&cluster.nodes.line("drain a")).exits(0);
+    until(|| cluster.nodes.leased(&cluster.sandbox) == 1, || "the last test to come back".to_owned());
+    cluster.sandbox.write("go", "");
+    let _other = cluster.worker("b");
+    run.wait().exits(1).says("3 selected = 2 passed + 1 failed");
+}

@@ -1,0 +1,62 @@
+//! Groups of a suite that go on in a new process, because their worker was lost or drained. Without the earlier tests of
+//! its group, a test may pass that always fails. So its lease names them, and they run again.
+
+use muster_proto::limits::COMPANY_BYTES_MAX;
+use muster_proto::v1::EarlierTest;
+use muster_proto::v1::workspace_spec::Source;
+
+use crate::company::was_lost;
+use crate::earlier::{ending, may_repeat};
+use crate::limits::{MOVED_GROUP_GAP_MAX, MOVED_GROUP_US};
+use crate::state::{Run, Task};
+
+/// Returns the tests to repeat before a leased task, nearest first. Those that an earlier lease has named are left out.
+pub(crate) fn to_repeat(run: &Run, index: u32, task: &Task, worker: &str) -> Vec<EarlierTest> {
+    let group = task.group();
+    let has_moved = || was_taken_back(task) || follows_other_worker(run, index, group, worker);
+    if run.serial_group(group).is_none() || !has_moved() || shares_files(run) {
+        return Vec::new();
+    }
+    let session = |task: &Task| task.lease().map(|lease| lease.session);
+    let has_named_the_rest = |other: &Task| was_taken_back(other) && session(other) == session(task);
+    let (mut tests, mut bytes, mut took_us) = (Vec::new(), 0, 0u64);
+    for (index, other) in members_before(run, index, group).take_while(|(_, other)| !has_named_the_rest(other)) {
+        let Some((wall_us, false)) = other.attempts().last().and_then(ending) else { continue };
+        let item = other.spec().item;
+        bytes += item.len();
+        if bytes > COMPANY_BYTES_MAX {
+            break;
+        }
+        if may_repeat(other, task) && took_us.saturating_add(wall_us) <= MOVED_GROUP_US {
+            took_us += wall_us;
+            tests.push(EarlierTest { item, index, group, wall_us, ended_process: false });
+        }
+    }
+    tests
+}
+
+fn was_taken_back(task: &Task) -> bool {
+    was_lost(task) || (task.returned() > 0 && task.attempts().is_empty())
+}
+
+/// A drained worker may have had no lease for the rest of its group.
+fn follows_other_worker(run: &Run, index: u32, group: u32, worker: &str) -> bool {
+    let before = index.checked_sub(1).and_then(|index| run.task(index)).filter(|before| before.group() == group);
+    let attempts = before.filter(|before| before.result().is_some()).map_or(&[][..], Task::attempts);
+    !attempts.is_empty() && attempts.iter().all(|attempt| attempt.worker != worker)
+}
+
+/// The files of the earlier tests are still there then, and a second run would add to them.
+fn shares_files(run: &Run) -> bool {
+    run.options().workspace.as_ref().is_some_and(|workspace| matches!(workspace.source, Some(Source::Shared(_))))
+}
+
+/// Returns the earlier tests of a group, nearest first.
+fn members_before(run: &Run, mut index: u32, group: u32) -> impl Iterator<Item = (u32, &Task)> {
+    std::iter::from_fn(move || {
+        let mut earlier = (0..index).rev().take(MOVED_GROUP_GAP_MAX).filter_map(|at| Some((at, run.task(at)?)));
+        let member = earlier.find(|(_, task)| task.group() == group)?;
+        index = member.0;
+        Some(member)
+    })
+}
