@@ -100,3 +100,20 @@ fn drained_worker_does_not_hide_a_failure() {
     let _other = cluster.worker("b");
     run.wait().exits(1).says("3 selected = 2 passed + 1 failed");
 }
+
+/// To the worker that comes back, the first test seems to have ended its process.
+#[test]
+fn confirmation_repeats_a_test_that_died_with_the_worker() {
+    let suite = format!("{CART}        $LAST\n").replace("        assert not self.items\n", "");
+    let last = "open('$DIR/last', 'w').close()
+        while not os.path.exists('$DIR/is_back'): time.sleep(0.01)
+        assert not self.items";
+    let Some((cluster, worker, run)) = Cluster::waiting_in("$ADDS", &suite.replace("$LAST", last), "") else { return };
+    cluster.lose(worker);
+    cluster.sandbox.write("go", "");
+    let _other = cluster.worker("b");
+    until(|| cluster.sandbox.path("last").exists(), || "the last test to begin".to_owned());
+    let _first = cluster.worker("a");
+    cluster.sandbox.write("is_back", "");
+    run.wait().exits(1).says("3 selected = 2 passed + 1 failed");
+}

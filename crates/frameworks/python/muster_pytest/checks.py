@@ -41,9 +41,9 @@ def lacks_fixture(item: pytest.Item, result: Result) -> bool:
     return missing is not None and missing[1] in getattr(item, "fixturenames", ())
 
 
-def checksum(failure: str) -> int:
+def checksum(text: str) -> int:
     """Never 0, and the same in all processes."""
-    return crc32(failure.encode()) or 1
+    return crc32(text.encode()) or 1
 
 
 class Checks:
@@ -97,7 +97,7 @@ class Checks:
             return
         # If nothing can be written there, the results say that their output is lost.
         with contextlib.suppress(OSError):
-            descriptor = self.sequence.board.share(os.path.dirname(entry["output"]))
+            descriptor = self.sequence.board.share(os.path.dirname(entry["output"]), checksum(self.context.key))
             self.repairs.directory = os.path.dirname(entry["output"])
             plugin: Any = self.config.pluginmanager.get_plugin("muster")
             plugin.watch.opened.note_own(descriptor)
@@ -150,7 +150,7 @@ class Checks:
 
     def tests_at(self, positions: set[int]) -> list[tuple[str, pytest.Item]]:
         """In listed order, and without those that have ended their process."""
-        names = (self.sequence.names[position] for position in sorted(positions) if not self.sequence.board.is_running(position))
+        names = (self.sequence.names[position] for position in sorted(positions) if not self.sequence.board.may_end_process(position))
         return [(name, self.tests[name]) for name in names if not isinstance(self.tests[name], Stand)]
 
     def forget(self, position: int) -> None:

@@ -16,9 +16,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 # Of all columns.
-TEST_BYTES = 19
+TEST_BYTES = 23
 # Stays if the test ends its process.
 RUNNING = -1.0
+# In place of a keeper: the test has begun again without having ended. It may be what kills its keepers.
+TWICE = 1
 # Flags of a failure that waits for its check. Only a busy machine is in doubt; the tests before it were the right ones; it is a skip.
 DOUBTED, ONLY_TIMED, IN_ORDER, SKIPPED = 1, 2, 4, 8
 # It has stopped its session.
@@ -32,6 +34,8 @@ HAD_DATA = 4
 class Scoreboard:
     def __init__(self, count: int) -> None:
         self.count, self.size = count, TEST_BYTES * count + 7
+        # A number for the keeper of this process.
+        self.keeper = TWICE
         # From this position on, the earlier tests are too many or too slow to repeat.
         self.slow_from = limits.EARLIER_TESTS_MAX + 1
         self.divide(memoryview(bytearray(self.size)))
@@ -55,13 +59,16 @@ class Scoreboard:
         self.retries = memory[14 * count : 15 * count]
         # A checksum of its last failure that has counted.
         self.counted = memory[15 * count : 19 * count].cast("I")
+        # The keeper under which it began last.
+        self.keepers = memory[19 * count : 23 * count].cast("I")
         # One value: the time for which retries have repeated their groups.
         self.retries_s = memory[-7:-3].cast("f")
         # Flags for the run: there is such a failure; a test has stopped its session out of order; a stop has counted.
         self.has_failures, self.has_stops, self.is_stopped = memory[-3:-2], memory[-2:-1], memory[-1:]
 
-    def share(self, directory: str) -> int:
+    def share(self, directory: str, keeper: int) -> int:
         """Returns the descriptor that stays open."""
+        self.keeper = keeper
         with open(os.path.join(directory, "durations"), "a+b") as file:
             # Otherwise a full disk would kill this process when it notes a duration.
             os.posix_fallocate(file.fileno(), 0, self.size)
@@ -77,7 +84,12 @@ class Scoreboard:
     def begin(self, position: int) -> float:
         """Returns what was noted before."""
         before, self.seconds[position] = self.seconds[position], RUNNING
+        self.keepers[position] = TWICE if before == RUNNING else self.keeper
         return before
+
+    def restore(self, position: int, seconds: float) -> None:
+        """Undoes `begin` for a repeated test, which has not ended its process."""
+        self.seconds[position], self.keepers[position] = seconds, 0
 
     def note_failure(self, position: int) -> None:
         self.failed[position] = self.has_failures[0] = 1
@@ -91,6 +103,10 @@ class Scoreboard:
     def is_running(self, position: int) -> bool:
         """Also true if it has ended its process."""
         return self.seconds[position] == RUNNING
+
+    def may_end_process(self, position: int) -> bool:
+        """False for a test that was only killed with an earlier keeper or its worker, once."""
+        return self.is_running(position) and self.keepers[position] in (self.keeper, TWICE)
 
     def have_ended_before(self, position: int) -> bool:
         return min(self.seconds[:position], default=1) > 0

@@ -96,12 +96,12 @@ class Sequence:
 
     def restore(self, name: str, seconds: float) -> None:
         """A repeated test has ended. It does not become a part of the run by that."""
-        self.board.seconds[self.positions[name]] = seconds
+        self.board.restore(self.positions[name], seconds)
 
     def note_elsewhere(self, name: str, whole_group: int, wall_us: int | None) -> None:
         """A test has run on another worker. Without a duration, it has ended its process there."""
         position, board = self.positions[name], self.board
-        if board.has_ended(position) or board.is_running(position):
+        if board.has_ended(position) or board.may_end_process(position):
             return
         # Whether it has left traces is not known.
         board.groups[position], board.traces[position] = whole_group, 1
@@ -165,7 +165,7 @@ class Sequence:
             chosen = [*self.sample.before(end, {positions[0] for positions in self.files.values()})]
             chosen += self.sample.company_before(end) if wide else ()
             missing.update(position for position in chosen if position >= begin)
-        return [self.names[position] for position in sorted(missing) if position in self.killed or not self.board.is_running(position)]
+        return [self.names[at] for at in sorted(missing) if at in self.killed or not self.board.may_end_process(at)]
 
     def missing_of_group(self, name: str, group: int) -> set[int]:
         """The positions of the earlier tests of a whole group that have run in other processes."""

@@ -29,3 +29,15 @@ def test_slow_tests_are_not_summed_for_each_later_failure(scoreboard):
     assert [board.is_quick_before(position, estimate=False) for position in (3, 2)] == [False, True]
     board.seconds_before = None
     assert not board.is_quick_before(4, estimate=True)
+
+
+def test_only_a_first_death_with_its_keeper_is_not_held_against_a_test(scoreboard, tmp_path):
+    first, second, third = boards = [scoreboard.Scoreboard(1) for _ in range(3)]
+    for keeper, board in enumerate(boards, 7):
+        board.share(tmp_path, keeper)
+    first.begin(0)
+    assert [board.may_end_process(0) for board in boards] == [True, False, False]
+    second.restore(0, second.begin(0))
+    assert third.is_running(0) and not third.may_end_process(0)
+    second.begin(0)
+    assert third.may_end_process(0)
