@@ -168,6 +168,34 @@ fn another_run_divides_no_whole_group() {
     assert_eq!(pid_of(&ends[1]), pid);
 }
 
+/// Until its answer, a runner whose tests were recalled seems idle.
+#[test]
+fn recall_divides_no_whole_group() {
+    let mut keeper = keeper_with(1, "fork", true);
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let pipe = dir.path().join("pipe");
+    rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).expect("writable");
+    let member = |token, item: &str| Start { group: 1, ..test(&keeper, token, item) };
+    let alone = Start { isolate: true, ..test(&keeper, 3, "pass") };
+    let tests = vec![member(1, &format!("recalled {}", pipe.display())), member(2, "pass"), alone];
+    keeper.begin_all(tests);
+    let first = pid_of(&keeper.exited());
+    std::fs::write(&pipe, "").expect("the runner reads it");
+    let second = keeper.exited();
+    assert_eq!((second.token, pid_of(&second)), (2, first));
+}
+
+/// A new process for each lease would set up the session's fixtures again and again.
+#[test]
+fn runner_stays_while_a_check_must_wait() {
+    let mut keeper = keeper(1, "fork");
+    let first = pid_of(&run(&mut keeper, 1, "pass"));
+    begin(&mut keeper, 2, "doubt");
+    for token in 3..20 {
+        assert_eq!(pid_of(&run(&mut keeper, token, "pass")), first);
+    }
+}
+
 #[test]
 fn crash_gives_next_test_new_process() {
     let mut keeper = keeper(1, "fork");

@@ -226,7 +226,12 @@ fn test(own: &Own, link: &mut Link, item: &Value) -> Option<Value> {
     match name.split(' ').next().unwrap_or_default() {
         "abort" => std::process::abort(),
         "exit" => exit(0),
-        "fail" => outcome = "failed",
+        "fail" | "doubt" => outcome = "failed",
+        "recalled" => {
+            link.say(json!({"type": "want"}));
+            assert_eq!([link.hear()["type"].take(), link.hear()["type"].take()], ["run", "recall"]);
+            link.say(json!({"type": "want"}));
+        }
         "print" => drop(io::stdout().write_all(b"printed\n")),
         "hang" => loop {
             std::thread::park();
@@ -257,7 +262,12 @@ fn test(own: &Own, link: &mut Link, item: &Value) -> Option<Value> {
     let stop = if name == "last" { "the session is over" } else { "" };
     link.say(json!({
         "type": "result", "token": token, "outcome": outcome, "message": message, "line": 7, "stdio_bytes": printed,
-        "stop": stop,
+        "stop": stop, "doubtful": name == "doubt", "shares_check": name == "doubt",
     }));
+    if let Some(pipe) = name.strip_prefix("recalled ") {
+        // The answer comes only after the keeper has handled the result.
+        std::fs::read(pipe).expect("the test opens it");
+        link.say(json!({"type": "recalled", "token": null}));
+    }
     next
 }

@@ -171,14 +171,13 @@ impl Keeper {
 
     /// Returns true if the slot's runner is idle and blocks work that it will not take itself.
     fn is_in_the_way(&self, slot: usize, now: Now) -> bool {
-        if !self.slots[slot]
-            .runner
-            .as_ref()
-            .is_some_and(|runner| runner.is_free() && runner.can_wait != CanWait::Perhaps)
-        {
+        // After its answer to a recall, a runner may have to go on with its group.
+        let can_go = |runner: &Runner| runner.is_free() && runner.can_wait != CanWait::Perhaps && !runner.recalled;
+        if !self.slots[slot].runner.as_ref().is_some_and(can_go) {
             return false;
         }
-        let mut others = self.queue.iter().filter(|start| !self.would_take(slot, start));
+        let mut others =
+            self.queue.iter().filter(|start| !self.would_take(slot, start) && !self.check_comes_later(start));
         let run = self.slots[slot].runner.as_ref().map_or(0, |runner| runner.run);
         self.another_suite_waits(run, now)
             || others.any(|start| match self.room_for(Needs::of(start)) {

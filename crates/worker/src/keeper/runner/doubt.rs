@@ -162,6 +162,12 @@ impl Keeper {
             || self.has_later_tests(start)
     }
 
+    /// Returns true if a test is in doubt, and further leases may come before its check. Idle runners stay for those.
+    pub(super) fn check_comes_later(&self, start: &Start) -> bool {
+        let must_wait = |shares: bool| if shares { !self.is_due(start) } else { self.check_must_wait(start) };
+        !self.runners.drained.contains(&run_of(start)) && self.shares_check(start).is_some_and(must_wait)
+    }
+
     /// Returns the tests for a runner that was created for this test alone. If the test is in doubt, others in doubt are
     /// added, in listed order. Then the tests that are listed before them run once for all of them.
     pub(super) fn with_others_in_doubt(&mut self, first: Start) -> Vec<Start> {
