@@ -1,5 +1,6 @@
-//! Tests of pytest classes on a cluster that lose their worker, and with it what their first tests have left in memory.
+//! Tests of pytest classes on a cluster that lose their process, and with it what their first tests have left in memory.
 
+use crate::pytest_cluster_order::start_project;
 use crate::support::nodes::Nodes;
 use crate::support::{Done, Running, Sandbox, until};
 
@@ -40,10 +41,7 @@ impl Cluster {
         sandbox.write("project/pytest.ini", "[pytest]\n");
         sandbox.write("project/test_cart.py", suite.replace("$ADDS", "").replace("$PAYS", ""));
         let worker = nodes.worker(&sandbox, "a", "--slots 1");
-        let line = format!("{} --python {} {options}", nodes.line("run"), python.display());
-        let mut command = sandbox.muster(line.split_whitespace());
-        command.current_dir(sandbox.path("project"));
-        let run = sandbox.start_command("run", command);
+        let run = start_project(&sandbox, &nodes, python, options);
         until(|| sandbox.path("waits").exists(), || "the test to wait".to_owned());
         Some((Self { nodes, sandbox }, worker, run))
     }
@@ -116,4 +114,27 @@ fn confirmation_repeats_a_test_that_died_with_the_worker() {
     let _first = cluster.worker("a");
     cluster.sandbox.write("is_back", "");
     run.wait().exits(1).says("3 selected = 2 passed + 1 failed");
+}
+
+/// Five failures in a row are checked at once, and their runner must end for that. Quick tests would all be in it already.
+#[test]
+fn urgent_check_does_not_hide_a_failure() {
+    let suite = "\
+import pytest, time
+def test_first(): pass
+class TestCart:
+    items = []
+    @pytest.mark.parametrize('number', range(12))
+    def test_adds(self, number):
+        self.items.append(number)
+        time.sleep(0.1)
+        if number < 5: raise OSError(98, 'Address already in use')
+    def test_is_not_full(self): assert len(self.items) < 12
+";
+    let Some(python) = crate::support::python::python() else { return };
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    sandbox.write("project/test_cart.py", suite);
+    let _worker = nodes.worker(&sandbox, "a", "--slots 2");
+    start_project(&sandbox, &nodes, python, "").wait().exits(1).says("14 selected = 8 passed + 6 failed");
 }

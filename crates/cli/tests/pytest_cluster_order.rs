@@ -41,7 +41,7 @@ fn run_project(sandbox: &Sandbox, nodes: &Nodes, python: &Path, options: &str) -
     start_project(sandbox, nodes, python, options).wait()
 }
 
-fn start_project(sandbox: &Sandbox, nodes: &Nodes, python: &Path, options: &str) -> Running {
+pub(crate) fn start_project(sandbox: &Sandbox, nodes: &Nodes, python: &Path, options: &str) -> Running {
     let line = format!("{} --python {} {options}", nodes.line("run"), python.display());
     let mut command = sandbox.muster(line.split_whitespace());
     command.current_dir(sandbox.path("project"));

@@ -55,16 +55,18 @@ class Repeater:
         return bool(before)
 
     def of_moved_group(self, entry: Entry) -> set[int]:
-        """The positions of the tests whose worker was lost or drained. Without them, this one might pass wrongly."""
-        if "group_before" not in entry or self.runner.context.independent:
+        """The positions of the tests whose process is gone. Without them, this one might pass wrongly."""
+        if not ("group_before" in entry or "group_was_cut" in entry) or self.runner.context.independent:
             return set()
         sequence = self.runner.checks.sequence
-        names = self.runner.checks.own_names(entry["group_before"])
+        names = self.runner.checks.own_names(entry.get("group_before", []))
         positions = {sequence.positions[name] for name, _ in names if name not in sequence.ran}
+        if "group_was_cut" in entry:
+            positions |= sequence.missing_of_group(entry["item"], entry.get("whole_group", 0))
         if sequence.last >= 0 and sequence.board.groups[sequence.last] == entry.get("whole_group"):
             # Tests that were left out must not follow later ones.
             positions = {position for position in positions if position > sequence.last}
-        # This worker may have run them before its restart, and they would add their data a second time.
+        # If they have run on this worker, they would add their data a second time.
         return set() if any(sequence.board.retries[position] & HAD_DATA for position in positions) else positions
 
     def run(self, entry: Entry, before: list[tuple[str, pytest.Item]], item: pytest.Item | None) -> bool:

@@ -99,6 +99,9 @@ pub struct Item {
     /// Without `in_order`: tests of its group whose worker was lost or drained. A runner repeats those that it has not run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub group_before: Vec<EarlierTest>,
+    /// Without `in_order`: the runner with the first tests of its group had to make way. A new one repeats them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub group_was_cut: bool,
     /// With `in_order`: these tests were killed from outside. They run before it like tests that have ended.
     #[serde(default, skip_serializing_if = "is_default")]
     pub killed: Vec<String>,

@@ -192,6 +192,7 @@ impl Keeper {
                     earlier_files,
                     earlier: earlier.take(),
                     group_before: if begins_group { self.runners.moved_groups.before(start) } else { Vec::new() },
+                    group_was_cut: begins_group && self.runners.moved_groups.was_cut(start),
                     killed: if in_order { self.runners.killed.to_repeat(run) } else { Vec::new() },
                     wide,
                     whole_group,

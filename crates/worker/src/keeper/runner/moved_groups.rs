@@ -1,6 +1,6 @@
-//! Groups that began in a process that is gone, usually on another worker. Runners repeat those tests before the rest.
+//! Groups that began in a process that is gone, here or on another worker. Runners repeat those tests before the rest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use muster_frameworks::runner_protocol;
 use muster_proto::v1::{EarlierTest, Start};
@@ -8,14 +8,19 @@ use muster_proto::v1::{EarlierTest, Start};
 use super::super::state::Keeper;
 use super::waiting::{index_of, run_of};
 
-/// The tests to repeat, by run, group and index.
+/// Groups by run and number.
 #[derive(Default)]
-pub(super) struct MovedGroups(BTreeMap<(u64, u32), BTreeMap<u32, EarlierTest>>);
+pub(super) struct MovedGroups {
+    /// The tests that the coordinator has named, by index.
+    named: BTreeMap<(u64, u32), BTreeMap<u32, EarlierTest>>,
+    /// Those whose runner had to make way. The runners of this worker know their tests.
+    cut: BTreeSet<(u64, u32)>,
+}
 
 impl MovedGroups {
     /// Returns the tests to repeat before this one.
     pub(super) fn before(&self, start: &Start) -> Vec<runner_protocol::EarlierTest> {
-        let tests = self.0.get(&(run_of(start), start.group)).into_iter();
+        let tests = self.named.get(&(run_of(start), start.group)).into_iter();
         let describe = |test: &EarlierTest| runner_protocol::EarlierTest {
             item: test.item.clone(),
             index: test.index,
@@ -25,17 +30,28 @@ impl MovedGroups {
         tests.flat_map(|tests| tests.range(..index_of(start))).map(|(_, test)| describe(test)).collect()
     }
 
+    pub(super) fn was_cut(&self, start: &Start) -> bool {
+        self.cut.contains(&(run_of(start), start.group))
+    }
+
     pub(super) fn forget(&mut self, run: u64) {
-        self.0.retain(|(of, _), _| *of != run);
+        self.named.retain(|(of, _), _| *of != run);
+        self.cut.retain(|(of, _)| *of != run);
     }
 }
 
 impl Keeper {
+    /// Call when the slot's runner is to give way, as for a check that cannot wait for the end of its group.
+    pub(super) fn note_cut(&mut self, slot: usize) {
+        let runner = self.slots[slot].runner.as_ref().filter(|runner| self.must_go_on(runner));
+        self.runners.moved_groups.cut.extend(runner.map(|runner| (runner.run, runner.group)));
+    }
+
     /// Takes the names out of a lease. A local run keeps its data when it is resumed, so tests would add theirs twice.
     pub(in super::super) fn note_moved_group(&mut self, start: &mut Start) {
         let tests = std::mem::take(&mut start.group_before);
         if !tests.is_empty() && self.has_other_workers(run_of(start)) {
-            let known = self.runners.moved_groups.0.entry((run_of(start), start.group)).or_default();
+            let known = self.runners.moved_groups.named.entry((run_of(start), start.group)).or_default();
             known.extend(tests.into_iter().map(|test| (test.index, test)));
         }
     }

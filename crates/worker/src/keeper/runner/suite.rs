@@ -265,6 +265,9 @@ impl Keeper {
     /// Handles a runner for which there are no tests. It is told as soon as this is certain, so that it does the final
     /// teardown after its last test.
     pub(super) fn nothing_of_suite(&mut self, slot: usize, now: Now, yields: bool) {
+        if yields {
+            self.note_cut(slot);
+        }
         let may_get_more = self.may_take_over(slot);
         let Some(runner) = &mut self.slots[slot].runner else { return };
         if runner.wants {
