@@ -4,8 +4,9 @@
     tools/bench/pytest_order.py [--muster PATH] [--first 0] [--seeds 30] [--work DIR] [PLACE ...]
 
 The code of the tests does not show what they share, so only the check of a failure can give the right result. Some tests fail
-in any order. With `faults`, processes of the cluster are killed and frozen. Exits with 1 if a result differs or a run hangs;
-that suite stays in the work directory. Needs Python with venv, and PyPI (the first time).
+in any order. A test of a class has another result if it lacks the earlier ones. With `faults`, processes of the cluster are killed
+and frozen. Exits with 1 if a result differs or a run hangs; that suite stays in the work directory. Needs Python with venv, and PyPI
+(the first time).
 """
 
 import argparse
@@ -22,25 +23,41 @@ import suites
 PLACES = ("local", "cluster", "faults")
 # Workers, and the slots of each.
 SIZES = ((1, 2), (2, 1), (2, 2), (3, 1), (3, 2))
-OPTIONS = ("", "", "--no-fork", "--retries=1", "--confirm-failures=off")
+OPTIONS = ("", "", "--no-fork", "--retries=1", "--confirm-failures=off", "--max-fail=1")
 SHOP = "import time\ndef stock(): return vars(time).setdefault('stock', set())\n"
+CONFTEST = """\
+import pytest
+@pytest.fixture(scope="class")
+def begun(): return set()
+@pytest.fixture
+def follows(begun):
+    def follows(number):
+        begun.add(number)
+        if not begun.issuperset(range(number)): pytest.xfail("apart from its class")
+    return follows
+"""
 LIMIT_S = 120
+# In a longer suite, a check would repeat only a sample of the earlier tests.
+SLEEP_S_MAX = 3.0
 # Of the tests: the share that adds to the stock. Of the files: the share that is one class.
-ADDING, CLASSES = 0.3, 0.3
+ADDING, CLASSES = 0.3, 0.5
 
 
-def write(at: Path, chance: random.Random) -> None:
+def write(at: Path, chance: random.Random, is_green: bool) -> None:
     (at / "shop").mkdir(parents=True)
     (at / "pytest.ini").write_text("[pytest]\npythonpath = shop\n")
     (at / "shop/shop.py").write_text(SHOP)
-    failing, needing = chance.choice((0, 0, 0.02, 0.3)), chance.choice((0.02, 0.1, 0.5))
-    seconds = chance.choice((0, 0.003, 0.015))
+    (at / "conftest.py").write_text(CONFTEST)
+    failing, needing = 0 if is_green else chance.choice((0, 0, 0.02, 0.3)), chance.choice((0.02, 0.1, 0.5))
+    seconds = chance.choice((0, 0.003, 0.015, 0.04))
     items: list[str] = []
+    left_s = SLEEP_S_MAX
     for file in range(chance.randint(2, 10)):
         is_class = chance.random() < CLASSES
         lines = ["import time", "from shop import stock", *["class TestShop:"] * is_class]
         for number in range(chance.randint(1, 30)):
-            steps = [f"time.sleep({seconds})"]
+            left_s -= seconds
+            steps = [*[f"follows({number})"] * is_class, f"time.sleep({seconds if left_s > 0 else 0})"]
             if items and chance.random() < needing:
                 steps.append(f"assert {chance.choice(items)!r} in stock()")
             if chance.random() < failing:
@@ -48,7 +65,7 @@ def write(at: Path, chance: random.Random) -> None:
             elif chance.random() < ADDING:
                 items.append(f"{file}.{number}")
                 steps.append(f"stock().update([{items[-1]!r}])")
-            lines.append(f"{'    ' * is_class}def test_{number}({'self' * is_class}): {'; '.join(steps)}")
+            lines.append(f"{'    ' * is_class}def test_{number}({'self, follows' * is_class}): {'; '.join(steps)}")
         (at / f"test_{file}.py").write_text("\n".join([*lines, ""]))
 
 
@@ -64,8 +81,9 @@ def compare(seed: int, python: Path, args: argparse.Namespace) -> bool:
     chance, home = random.Random(seed), args.work / str(seed)
     at, report = home / "project", home / "report.xml"
     shutil.rmtree(home, ignore_errors=True)
-    write(at, chance)
     (workers, slots), options = chance.choice(SIZES), chance.choice(OPTIONS).split()
+    # It would depend on chance which tests run after a failure.
+    write(at, chance, is_green="--max-fail=1" in options)
     env = common.without("PYTEST_", "PYTHON") | {"XDG_STATE_HOME": str(home / "state")}
     plain = measured.run([str(python), "-m", "pytest", f"--junitxml={report}"], at, env, home / "pytest.log", LIMIT_S)
     expected, times = results.of_junit(report), [plain.wall_s]
