@@ -72,8 +72,10 @@ impl Cluster {
     }
 }
 
+/// The new keeper repeats the first test, which then does nothing.
 const KILLED_HALFWAY: &str = "
-def test_first(): shop.first(); helpers.note_keeper()
+def test_first():
+    if helpers.is_first('first'): shop.first(); helpers.note_keeper()
 def test_waits():
     if helpers.keeper() == int(open(helpers.beside('keeper')).read()): helpers.wait()
 def test_last(): shop.last()

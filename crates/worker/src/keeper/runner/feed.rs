@@ -176,32 +176,28 @@ impl Keeper {
             .map(|((start, (output, metrics)), whole_group)| {
                 let catches_up = runner.catch_up.tokens.contains(&start.token);
                 let in_order = catches_up || self.runners.doubtful.contains_key(&(run, start.token));
-                let traceparent = self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start));
-                let (token, item, confirms) = (start.token, start.item.clone(), start.confirms);
-                let settled = self.runners.checked.is_settled(start);
-                let earlier_files = if start.needs_more { start.earlier_files.clone() } else { Vec::new() };
                 let begins_group = !in_order && std::mem::replace(&mut last_group, start.group) != start.group;
                 Item {
-                    token,
-                    item,
+                    token: start.token,
+                    item: start.item.clone(),
                     index: index_of(start),
                     output,
                     metrics,
                     in_order,
                     catches_up,
-                    earlier_files,
+                    earlier_files: if start.needs_more { start.earlier_files.clone() } else { Vec::new() },
                     earlier: earlier.take(),
                     group_before: if begins_group { self.runners.moved_groups.before(start) } else { Vec::new() },
                     group_was_cut: begins_group && self.runners.moved_groups.was_cut(start),
                     killed: if in_order { self.runners.killed.to_repeat(run) } else { Vec::new() },
                     wide,
                     whole_group,
-                    settled,
-                    confirms,
+                    settled: self.runners.checked.is_settled(start),
+                    confirms: start.confirms,
                     others,
                     leads: index_of(start) < leads_until,
                     timeout_ms: start.timeout_ms,
-                    traceparent,
+                    traceparent: self.contexts.get(&run).and_then(|context| context.as_ref()?.traceparent(start)),
                     env: if start.gpus > 0 { gpus.clone() } else { Vec::new() },
                 }
             })
