@@ -391,7 +391,7 @@ fn custom_runner_runs_doc_tests_too() {
         project.sandbox.write("ran", "");
         project.sandbox.start_command("run", muster).wait().exits(0);
         let ran = project.sandbox.read("ran");
-        assert!(ran.contains("deps/alpha-") && ran.contains("rust_out"), "tests and doc tests: {ran}");
+        assert!(ran.contains("/alpha-") && ran.contains("rust_out"), "tests and doc tests: {ran}");
         assert!(!ran.contains("capture"), "muster ran by way of it: {ran}");
         ran
     };

@@ -68,10 +68,10 @@ impl Default for History {
 /// Returns the key of a test.
 pub fn key(project: &str, task: &str) -> u128 {
     // Most keys fit on the stack. This matters because every added task needs one.
-    let mut bytes = SmallVec::<[u8; 256]>::new();
-    bytes.extend_from_slice(project.as_bytes());
+    let mut bytes = SmallVec::<u8, 256>::new();
+    bytes.extend(project.as_bytes());
     bytes.push(0);
-    bytes.extend_from_slice(task.as_bytes());
+    bytes.extend(task.as_bytes());
     xxhash_rust::xxh3::xxh3_128(&bytes)
 }
 

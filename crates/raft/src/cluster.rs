@@ -86,6 +86,7 @@ impl RaftHandle {
     /// See [`ChangeError`].
     pub async fn add_node(&self, address: &str) -> Result<NodeAddress, ChangeError> {
         self.check_leads()?;
+        self.await_last_change().await?;
         let (_, welcome) = handshake::connect(self.me(), address, 0, Purpose::Ask)
             .await
             .map_err(|error| ChangeError::Refused(format!("the node to add does not answer: {error}")))?;
@@ -102,6 +103,15 @@ impl RaftHandle {
         self.caught_up(id, &added.name).await?;
         self.change(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await?;
         Ok(added)
+    }
+
+    /// Waits until the last change is committed. The members show it before that, so it would look done.
+    async fn await_last_change(&self) -> Result<(), ChangeError> {
+        let wait = self.raft().wait(Some(Duration::from_millis(QUORUM_LOST_MS)));
+        let committed = wait.metrics(|now| now.membership_config == now.committed_membership_config, "the last change");
+        let is_committed = committed.await.is_ok();
+        self.check_leads()?;
+        if is_committed { Ok(()) } else { Err(under_way()) }
     }
 
     /// Returns true if a leader stopped between the two steps of a change. The next change completes it.
@@ -150,6 +160,7 @@ impl RaftHandle {
     /// See [`ChangeError`].
     pub async fn remove_node(&self, name: &str, force: bool) -> Result<(), ChangeError> {
         self.check_leads()?;
+        self.await_last_change().await?;
         let members = self.members();
         let Some(gone) = members.iter().find(|member| member.node.name == name) else {
             let names: Vec<_> = members.iter().map(|member| member.node.name.as_str()).collect();
@@ -301,12 +312,16 @@ impl RaftHandle {
             ClientWriteError::LogEntryDiscarded(_) | ClientWriteError::PreconditionFailed(_) => {
                 ChangeError::Failed("another leader or another change interfered".into())
             }
-            ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => ChangeError::Refused(
-                "an earlier change of the members is still under way: it ends when enough voters answer. Start \
-                 the voters that are down, then retry"
-                    .into(),
-            ),
+            ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => under_way(),
             ClientWriteError::ChangeMembershipError(error) => ChangeError::Refused(error.to_string()),
         })
     }
+}
+
+fn under_way() -> ChangeError {
+    ChangeError::Refused(
+        "an earlier change of the members is still under way: it ends when enough voters answer. Start the voters \
+         that are down, then retry"
+            .into(),
+    )
 }

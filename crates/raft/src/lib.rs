@@ -47,6 +47,7 @@ mod snapshot_store;
 mod start;
 mod state_machine;
 mod type_config;
+mod unflushed;
 mod vote_file;
 mod vote_guard_file;
 mod wal;

@@ -136,8 +136,6 @@ pub const CATCH_UP_ENTRIES_MAX: u64 = 1_000;
 
 /// Heartbeat between coordinators.
 pub const HEARTBEAT_MS: u64 = 25;
-/// Time for which the answer to a heartbeat waits for the fsync of earlier entries.
-pub const HEARTBEAT_FSYNC_WAIT_MS: u64 = 10;
 /// Shortest election timeout.
 pub const ELECTION_MS_MIN: u64 = 75;
 /// Longest election timeout.

@@ -8,6 +8,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use std::time::Instant;
 
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{OptionalSend, RaftTypeConfig};
@@ -18,6 +19,7 @@ use crate::completion::Completion;
 use crate::failure::Failure;
 use crate::limits::LOG_READ_BYTES_MAX;
 use crate::type_config::{Entry, LogId, TypeConfig, Vote};
+use crate::unflushed::Unflushed;
 use crate::vote_file::VoteFile;
 use crate::wal::Wal;
 
@@ -26,11 +28,12 @@ pub(crate) struct LogStore {
     wal: Arc<dyn Wal>,
     votes: Arc<VoteFile>,
     failure: Failure,
+    unflushed: Unflushed,
 }
 
 impl LogStore {
-    pub(crate) fn new(wal: Arc<dyn Wal>, votes: VoteFile, failure: Failure) -> Self {
-        Self { wal, votes: Arc::new(votes), failure }
+    pub(crate) fn new(wal: Arc<dyn Wal>, votes: VoteFile, failure: Failure, unflushed: Unflushed) -> Self {
+        Self { wal, votes: Arc::new(votes), failure, unflushed }
     }
 
     /// Returns the result. An error is recorded first.
@@ -164,11 +167,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         fail::fail_point!("raft-before-append");
         let flushed = Flushed { callback: Some(callback), failure: self.failure.clone() };
-        let began = std::time::Instant::now();
+        let (began, unflushed) = (Instant::now(), self.unflushed.clone());
+        unflushed.begin(began);
         let done = Completion::new(move |result| {
             let flushed = flushed;
             fail::fail_point!("raft-after-fsync");
             crate::fsync_times::record(began.elapsed());
+            unflushed.end(Instant::now());
             flushed.report(result);
         });
         let appended = self.wal.append(entries.into_iter().collect(), done);

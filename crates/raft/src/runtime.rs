@@ -65,6 +65,14 @@ impl openraft::async_runtime::Instant for Moment {
     fn now() -> Self {
         Self(pace::now())
     }
+
+    fn checked_add(&self, more: Duration) -> Option<Self> {
+        self.0.checked_add(more).map(Self)
+    }
+
+    fn checked_sub(&self, less: Duration) -> Option<Self> {
+        self.0.checked_sub(less).map(Self)
+    }
 }
 
 /// Tokio's runtime with that clock.

@@ -19,10 +19,10 @@ use crate::limits::SNAPSHOTS_KEPT;
 use crate::machine::Replica;
 use crate::membership::{MembershipRecord, PositionRecord};
 use crate::snapshot_file::{self, SnapshotHead};
-use crate::type_config::{CommittedLeaderId, LogId, RaftNode, SnapshotMeta, StoredMembership};
+use crate::type_config::{CommittedLeaderId, LogId, Membership, SnapshotMeta, StoredMembership};
 
 /// A stored snapshot, as the Raft library sees it.
-pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, RaftNode, SnapshotRef>;
+pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, Membership, SnapshotRef>;
 
 const SUFFIX: &str = ".snapshot";
 const DAMAGED_SUFFIX: &str = ".damaged";

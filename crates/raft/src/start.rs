@@ -207,7 +207,7 @@ pub(crate) async fn start_with(options: RaftOptions, opened: Opened, role: Role)
     let failure = Failure::new();
     let Opened { identity, wal, votes, snapshots, machine, torn_bytes, holds_back, restraint } = opened;
     let shared = Arc::new(Shared::new(machine, snapshots, failure.clone(), options.snapshot_every_bytes));
-    let config = Arc::new(config(&options, !holds_back)?);
+    let config = Arc::new(config(&options, !holds_back && role != Role::Alone)?);
     let nodes_expected = u32::try_from(options.peers.len() + 1).unwrap_or(u32::MAX);
     let path = Layout::new(&options.data_dir).identity();
     let incarnation = identity.incarnation;
@@ -215,7 +215,7 @@ pub(crate) async fn start_with(options: RaftOptions, opened: Opened, role: Role)
     let heartbeat = Duration::from_millis(options.timing.heartbeat_ms);
     let (disk, dial) = (options.disk.clone(), options.dial.clone());
     let me = Arc::new(LocalNode::new(identity, disk, path, nodes_expected, dial, election, heartbeat));
-    let log = LogStore::new(wal.clone(), votes, failure.clone());
+    let log = LogStore::new(wal.clone(), votes, failure.clone(), me.unflushed.clone());
     let raft = Raft::new(incarnation, config, Peers(me.clone()), log, StateMachine(shared.clone())).await;
     let started = async {
         let raft = raft.map_err(|error| stopped(&failure, error))?;
@@ -223,6 +223,8 @@ pub(crate) async fn start_with(options: RaftOptions, opened: Opened, role: Role)
         let ready = async {
             if role == Role::Alone {
                 lead(&raft, &me, &options.address, &failure).await?;
+                // Any earlier, and the library would have held an election of its own, with another fsync.
+                raft.runtime_config().elect(true);
             }
             if holds_back { hold_back(&raft, &me, &failure, restraint).await } else { Ok(None) }
         };
@@ -355,12 +357,12 @@ fn config(options: &RaftOptions, elect: bool) -> Result<Config, StartError> {
         api_channel_size: Some(limits::PROPOSALS_QUEUED_MAX),
         enable_pre_vote: Some(true),
         enable_elect: elect,
-        // A node without an address never has peers. Its ticks would take 2 % of a processor from the tests.
+        // A node without an address never has peers, so it needs no timer for heartbeats.
         enable_tick: !options.address.is_empty() || !options.peers.is_empty(),
         // A follower's log may have become shorter. Such a node does not vote before it has caught up
         // (`peer::vote_guard`).
         allow_log_reversion: Some(true),
-        backoff: limits::RECONNECT_BACKOFF.into(),
+        backoff: Some(limits::RECONNECT_BACKOFF.into()),
         // Each start is a new term, so that soft state of the previous process is not mistaken for that of this one.
         enable_leader_restore: Some(false),
         ..Config::default()

@@ -45,13 +45,13 @@ pub(crate) type LogId = openraft::LogId<CommittedLeaderId>;
 /// The vote of this node.
 pub(crate) type Vote = openraft::Vote<openraft::impls::leader_id_std::LeaderId<u64, u64>>;
 /// Content of an entry: a command, a membership, or nothing.
-pub(crate) type Payload = openraft::EntryPayload<EntryBytes, u64, RaftNode>;
+pub(crate) type Payload = openraft::EntryPayload<EntryBytes, Membership>;
 /// A log entry with its position.
 pub(crate) type Entry = openraft::Entry<CommittedLeaderId, Payload>;
 
 pub(crate) type Membership = openraft::Membership<u64, RaftNode>;
-pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, u64, RaftNode>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, RaftNode>;
+pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
 
 /// Converts a log id into the core's type.
 pub(crate) fn position(id: &LogId) -> LogPosition {

@@ -124,8 +124,9 @@ async fn forced_removal_ends_with_majority() {
 
     let back = Node::start(&net, dir.path(), &down_name, &[&left.name, &other]).await;
     let removed = async {
-        while left.raft.members().iter().any(|member| member.node.name == other) {
-            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        let again = async || left.raft.remove_node(&other, true).await.expect_err("it has begun").to_string();
+        while !again().await.contains("there is no node") {
+            tokio::task::yield_now().await;
         }
     };
     tokio::time::timeout(std::time::Duration::from_secs(30), removed).await.expect("it goes on by itself");

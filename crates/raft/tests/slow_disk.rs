@@ -1,4 +1,4 @@
-//! A slow fsync delays writes, but no heartbeats. There is only one test, because failpoints are global.
+//! A slow fsync delays writes, but no heartbeats until the disk hangs. There is only one test: failpoints are global.
 
 #![cfg(feature = "failpoints")]
 
@@ -6,6 +6,10 @@
 #[path = "common/net.rs"]
 mod net;
 
+use std::time::Duration;
+
+use muster_raft::Member;
+use muster_raft::limits::QUORUM_LOST_MS;
 use net::{Net, applied, leader, propose, three};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -30,10 +34,18 @@ async fn leader_is_confirmed_during_an_fsync() {
         tokio::task::yield_now().await;
     }
     let confirmed = raft.fresh().await;
+    let is_silent = |member: &Member| member.heard_ms > Some(QUORUM_LOST_MS);
+    let noticed = tokio::time::timeout(Duration::from_secs(60), async {
+        while raft.members().iter().filter(|member| is_silent(member)).count() < 2 {
+            tokio::task::yield_now().await;
+        }
+    });
+    let noticed = noticed.await;
     let is_pending = futures::poll!(&mut write).is_pending();
     fail::remove("raft-after-fsync");
 
     confirmed.expect("a majority answers heartbeats");
+    noticed.expect("followers whose disks hang stop answering");
     assert!(is_pending, "acknowledged without an fsync");
     write.await.expect("acknowledged");
 }

@@ -45,8 +45,9 @@ impl Upload<'_> {
         self.send_part()?;
         let etags = self.etags.iter().map(String::as_str);
         let action = self.s3.bucket.complete_multipart_upload(Some(&self.s3.credentials), self.key, self.id, etags);
+        let body = action.clone().body().map_err(not_s3)?;
         // S3 can report a failure of this request with status 200.
-        match error_code(&text(self.s3.send(&action, action.clone().body().as_bytes())?)?) {
+        match error_code(&text(self.s3.send(&action, body.as_bytes())?)?) {
             Some(code) => Err(io::Error::other(format!("the server did not complete the upload: {code}"))),
             None => Ok(()),
         }

@@ -79,7 +79,7 @@ impl Reader {
             let client = match &self.source {
                 Source::Offline(data) => {
                     let (answer, as_of) = (offline(data), data.applied());
-                    self.note_age(Some(as_of).filter(|_| self.stale));
+                    self.note_age(self.stale.then_some(as_of));
                     return answer;
                 }
                 Source::Hosted(client) => client.as_ref().clone(),

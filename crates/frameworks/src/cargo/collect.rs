@@ -320,7 +320,7 @@ impl Assembly<'_> {
         }
         listing.wholes.extend(self.all_doc_tests(&documented));
         before.resize(listing.wholes.len(), listing.programs.len());
-        listing.in_order = Some(before).filter(|_| !self.isolate && !self.split);
+        listing.in_order = (!self.isolate && !self.split).then_some(before);
         Ok(listing)
     }
 

@@ -59,7 +59,7 @@ fn list(asked: &ListCommand<'_>, log: &Path, is_alone: bool) -> Result<Option<Ve
         let tests = if logged.is_empty() { tests_in(&text_of(asked, &answer)?) } else { logged_in(&logged) };
         // As with `#![test_runner]`, or a runner that passes no arguments on.
         let ignores_options = takes_log && tests.is_empty() && !log.exists();
-        return Ok(Some(tests).filter(|_| !ignores_options));
+        return Ok((!ignores_options).then_some(tests));
     }
     let fail = |source| CargoError::Io { path: log.to_owned(), source };
     mknodat(CWD, log, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).map_err(|error| fail(error.into()))?;

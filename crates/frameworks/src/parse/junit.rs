@@ -27,8 +27,8 @@ pub enum JunitError {
         /// Size of the file in bytes.
         bytes: usize,
     },
-    /// The file contains more elements and texts than the limit.
-    #[error("the JUnit file has more than {JUNIT_NODES_MAX} elements and texts")]
+    /// The file contains more elements and texts than the limit, or more levels than the XML library reads.
+    #[error("the JUnit file has more than {JUNIT_NODES_MAX} elements and texts, or more than {} levels", u16::MAX)]
     TooManyNodes,
     /// The file defines its own entities, which could expand without limit.
     #[error("the JUnit file defines entities in <!DOCTYPE>, which are not supported: write it without them")]
@@ -416,9 +416,10 @@ E</failure><system-out><![CDATA[printed ]]><![CDATA[]] &gt;]]></system-out>
 
     #[test]
     fn deep_nesting_overflows_no_stack() {
-        let depth = 200_000;
-        let xml = format!("{}<testcase name='a'/>{}", "<testsuite>".repeat(depth), "</testsuite>".repeat(depth));
-        assert_eq!(read(xml.as_bytes()).map(|cases| cases.len()).ok(), Some(1));
+        let xml =
+            |depth| format!("{}<testcase name='a'/>{}", "<testsuite>".repeat(depth), "</testsuite>".repeat(depth));
+        assert_eq!(read(xml(65_000).as_bytes()).map(|cases| cases.len()).ok(), Some(1));
+        assert!(read(xml(200_000).as_bytes()).is_err_and(|error| error.to_string().ends_with("65535 levels")));
     }
 
     #[test]

@@ -10,16 +10,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::stream::BoxStream;
-use futures::{FutureExt, Stream, StreamExt};
-use openraft::OptionalSend;
+use futures::{FutureExt, Stream, StreamExt, TryFutureExt};
 use openraft::async_runtime::WatchReceiver;
 use openraft::base::BoxFuture;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use openraft::{AsyncRuntime, OptionalSend};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -35,10 +35,11 @@ use super::messages::{
 use super::transfer;
 use crate::limits::{APPENDS_IN_FLIGHT_MAX, PEER_ANSWER_MS_MAX, PEER_FRAME_BYTES_MAX};
 use crate::pace::{self, Pace};
+use crate::runtime::Paced;
 use crate::snapshot_store::{Snapshot, SnapshotRef};
 use crate::type_config::{LogId, RaftNode, TypeConfig, Vote};
 
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Answer = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Creates clients for the library.
 pub(crate) struct Peers(pub(crate) Arc<LocalNode>);
@@ -49,6 +50,10 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
     async fn new_client(&mut self, target: u64, node: &RaftNode) -> Peer {
         Peer::new(self.0.clone(), target, node.clone())
     }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &RaftNode) -> Peer {
+        Peer { for_heartbeats: true, ..self.new_client(target, node).await }
+    }
 }
 
 /// A peer.
@@ -58,11 +63,12 @@ pub(crate) struct Peer {
     node: RaftNode,
     /// Time at which the last answered heartbeat was sent. The next one should follow soon.
     answered: Option<Instant>,
+    for_heartbeats: bool,
 }
 
 impl Peer {
     pub(crate) fn new(me: Arc<LocalNode>, target: u64, node: RaftNode) -> Self {
-        Self { me, target, node, answered: None }
+        Self { me, target, node, answered: None, for_heartbeats: false }
     }
 
     /// Returns the current address of the peer. A member may have moved since this client was created.
@@ -97,14 +103,11 @@ impl Peer {
         let question = VoteAsked {
             vote: VoteRecord::from(&rpc.vote),
             last: position_record(rpc.last_log_id.as_ref()),
-            transfer: rpc.leadership_transfer,
+            transfer: rpc.leadership_transfer_from.is_some(),
             pre,
         };
         let answer = self.me.ask(self.asked(Purpose::Control, question, true), |_| true).await?;
         let answer: VoteAnswer = answer.map_err(io::Error::other)?;
-        if answer.granted && !pre {
-            self.me.shared_logs.note_vote(self.target, &rpc, log_id(answer.last.as_ref()));
-        }
         Ok(VoteResponse {
             vote: Vote::from(&answer.vote),
             vote_granted: answer.granted,
@@ -113,10 +116,7 @@ impl Peer {
     }
 
     /// Sends a request that is the only one of its series, such as a heartbeat.
-    async fn append_one(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> AppendResult {
-        if let Some(matched) = self.me.shared_logs.answer(self.target, request) {
-            return Ok(Ok(Some(matched)));
-        }
+    async fn append_one(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Answer {
         let sent = (request.prev_log_id, last_of(request));
         let is_heartbeat = request.entries.is_empty();
         let begun = Instant::now();
@@ -137,6 +137,14 @@ impl Peer {
     }
 }
 
+/// Gives up a vote or a heartbeat. The library would wait for it, and send no next heartbeat meanwhile.
+async fn in_time<T: Send>(
+    option: &RPCOption,
+    call: impl Future<Output = Result<T, RPCError<TypeConfig>>> + Send,
+) -> Result<T, RPCError<TypeConfig>> {
+    Paced::timeout(option.hard_ttl(), call).await.map_err(Unreachable::from_string)?
+}
+
 fn unreachable(error: &io::Error) -> Unreachable<TypeConfig> {
     Unreachable::from_string(error)
 }
@@ -144,22 +152,17 @@ fn unreachable(error: &io::Error) -> Unreachable<TypeConfig> {
 impl RaftNetworkV2<TypeConfig> for Peer {
     type SnapshotData = SnapshotRef;
 
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<TypeConfig>, option: RPCOption) -> Answer {
         let mut answers = self.stream_append(Box::pin(futures::stream::once(async { rpc })), option).await?;
         let answer = answers.next().await;
-        let answer = answer.ok_or_else(|| Unreachable::from_string("the connection ended before the answer"))?;
-        Ok(answer?.into())
+        answer.ok_or_else(|| Unreachable::from_string("the connection ended before the answer"))?
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendResult>, RPCError<TypeConfig>>>
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Answer>, RPCError<TypeConfig>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -167,7 +170,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             let Some(first) = input.next().await else { return Ok(futures::stream::empty().boxed()) };
             let second = input.next().now_or_never();
             if matches!(second, Some(None)) {
-                let answer = self.append_one(&first).await;
+                let answer = if self.for_heartbeats {
+                    in_time(&option, self.append_one(&first)).await
+                } else {
+                    self.append_one(&first).await
+                };
                 return Ok(futures::stream::iter([answer]).boxed());
             }
             let Link { reader, writer } = self.link(Purpose::Append).await.map_err(|error| unreachable(&error))?;
@@ -181,17 +188,17 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_vote(rpc, false).await.map_err(|error| unreachable(&error).into())
+        in_time(&option, self.ask_vote(rpc, false).map_err(|error| unreachable(&error).into())).await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_vote(rpc, true).await.map_err(|error| unreachable(&error).into())
+        in_time(&option, self.ask_vote(rpc, true).map_err(|error| unreachable(&error).into())).await
     }
 
     async fn full_snapshot(
@@ -312,7 +319,7 @@ struct Answers<'p> {
 }
 
 impl<'p> Answers<'p> {
-    async fn next(state: Option<Self>) -> Option<(AppendResult, Option<Self>)> {
+    async fn next(state: Option<Self>) -> Option<(Answer, Option<Self>)> {
         let mut this = state?;
         let Some(sent) = this.answers_due.recv().await else { return this.end().await };
         let limit = Duration::from_millis(PEER_ANSWER_MS_MAX);
@@ -327,7 +334,7 @@ impl<'p> Answers<'p> {
     }
 
     /// Ends the series after all requests were answered, and keeps the connection for later use.
-    async fn end(mut self) -> Option<(AppendResult, Option<Self>)> {
+    async fn end(mut self) -> Option<(Answer, Option<Self>)> {
         let task = self.writing.0.take()?;
         match task.await {
             Ok(Ok(writer)) => {
@@ -341,12 +348,13 @@ impl<'p> Answers<'p> {
     }
 }
 
-fn understood(answer: &Appended, (prev, _last): Sent) -> io::Result<StreamAppendResult<TypeConfig>> {
+fn understood(answer: &Appended, (prev, _last): Sent) -> io::Result<AppendResult<TypeConfig>> {
     if let Some(higher) = &answer.higher {
-        return Ok(Err(StreamAppendError::HigherVote(Vote::from(higher))));
+        return Ok(Err(AppendError::HigherVote(Vote::from(higher))));
     }
     if let Some(conflict) = &answer.conflict {
-        return Ok(Err(StreamAppendError::Conflict(LogId::from(conflict))));
+        let hint = answer.hint.as_ref().map(|hint| ConflictHint::new(hint.positions.iter().map(LogId::from).collect()));
+        return Ok(Err(AppendError::Conflict { log_id: LogId::from(conflict), hint }));
     }
     let matched = log_id(answer.matched.as_ref());
     if matched < prev {

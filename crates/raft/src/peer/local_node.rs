@@ -10,9 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Dial;
-use super::heartbeats::Durable;
 use super::pool::Pool;
-use super::probes::SharedLogs;
 use super::refusals::Refusals;
 use super::vote_guard::VoteGuard;
 use crate::disk::Disk;
@@ -21,6 +19,7 @@ use crate::limits::ANSWER_PATIENCE;
 use crate::pace::{self, Delays, Pace};
 use crate::runtime::Moment;
 use crate::state_machine::Raft;
+use crate::unflushed::Unflushed;
 
 /// This node, with everything that its connections need.
 #[derive(Debug)]
@@ -46,8 +45,7 @@ pub(crate) struct LocalNode {
     /// Connections to peers.
     pub(super) pool: Pool,
     pub(super) refusals: Refusals,
-    pub(super) shared_logs: SharedLogs,
-    pub(super) durable: Durable,
+    pub(crate) unflushed: Unflushed,
     /// Answer times of the peers.
     delays: Mutex<Delays>,
     /// The longest election timeout, as configured.
@@ -85,8 +83,7 @@ impl LocalNode {
             handed: Mutex::default(),
             stood: Mutex::default(),
             pool: Pool::default(),
-            shared_logs: SharedLogs::default(),
-            durable: Durable::default(),
+            unflushed: Unflushed::new(),
             refusals: Refusals::default(),
             delays: Mutex::default(),
             election,

@@ -169,6 +169,16 @@ pub(crate) struct Appended {
     /// Extra length of the timeouts on the answering node, in percent of the usual length.
     #[prost(uint32, tag = "4")]
     pub(crate) slower: u32,
+    /// With `conflict`: entries that the node has. Older nodes send none, and the leader bisects its log.
+    #[prost(message, optional, tag = "5")]
+    pub(crate) hint: Option<LogSample>,
+}
+
+/// Some positions of a log, in order. The last one is its end.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub(crate) struct LogSample {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) positions: Vec<PositionRecord>,
 }
 
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -177,6 +187,7 @@ pub(crate) struct VoteAsked {
     pub(crate) vote: VoteRecord,
     #[prost(message, optional, tag = "2")]
     pub(crate) last: Option<PositionRecord>,
+    /// True if the leader of the previous term has asked for this election.
     #[prost(bool, tag = "3")]
     pub(crate) transfer: bool,
     /// True if the node only asks what the answer would be.

@@ -92,7 +92,7 @@ pub(crate) async fn vote(raft: &Raft, me: &LocalNode, asked: VoteAsked) -> io::R
     let request = VoteRequest {
         vote: Vote::from(&asked.vote),
         last_log_id: log_id(asked.last.as_ref()),
-        leadership_transfer: asked.transfer,
+        leadership_transfer_from: if asked.transfer { vote_before(raft, asked.vote.term).await } else { None },
     };
     let answer = if asked.pre { raft.pre_vote(request).await } else { raft.vote(request).await };
     Ok(answer.map_err(|error| error.to_string()).map(|answer| VoteAnswer {
@@ -100,6 +100,14 @@ pub(crate) async fn vote(raft: &Raft, me: &LocalNode, asked: VoteAsked) -> io::R
         last: position_record(answer.last_log_id.as_ref()),
         granted: answer.vote_granted,
     }))
+}
+
+/// Returns this node's vote if it is for the term before `term`. Only that term's leader can have handed over, and the
+/// lease of any other leader must hold.
+async fn vote_before(raft: &Raft, term: u64) -> Option<Vote> {
+    // If the core has stopped, its own answer gives the reason.
+    let own = raft.with_raft_state(|state| *state.vote_ref()).await.ok()?;
+    (own.leader_id.term + 1 == term).then_some(own)
 }
 
 async fn handed_over(raft: &Raft, me: &LocalNode, frame: Frame) -> io::Result<Result<Transferred, String>> {

@@ -11,6 +11,7 @@ use crate::log_store::LogStore;
 use crate::snapshot_store::SnapshotStore;
 use crate::state_machine::{Shared, StateMachine};
 use crate::type_config::TypeConfig;
+use crate::unflushed::Unflushed;
 use crate::vote_file::VoteFile;
 use crate::wal::RaftLogWal;
 use crate::{Disk, RealDisk};
@@ -28,7 +29,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
         let (snapshots, machine) = SnapshotStore::open(Arc::new(RealDisk), &snapshots, None).unwrap();
         let shared = Shared::new(machine, snapshots, failure.clone(), u64::MAX);
         let votes = VoteFile::open(Arc::new(RealDisk), dir.path().join("votes"), 0, true, None).unwrap();
-        Ok((dir, LogStore::new(wal, votes, failure), StateMachine(Arc::new(shared))))
+        Ok((dir, LogStore::new(wal, votes, failure, Unflushed::new()), StateMachine(Arc::new(shared))))
     }
 }
 

@@ -39,7 +39,7 @@ impl TestFlags {
                 "cpu" => cpus = value.split(',').filter(|cpu| !cpu.trim().is_empty()).count().max(1),
                 "failfast" => asked.fail_fast = value == "true",
                 "timeout" => asked.timeout = duration(value).filter(|timeout| !timeout.is_zero()),
-                "coverprofile" => asked.profile = Some(value.into()).filter(|_| !value.is_empty()),
+                "coverprofile" => asked.profile = (!value.is_empty()).then(|| value.into()),
                 "v" => (asked.marked, verbose) = (asked.marked || value == "test2json", verbose + 1),
                 _ => {}
             }

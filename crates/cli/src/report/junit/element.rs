@@ -53,7 +53,7 @@ impl Element {
     fn start(&self) -> BytesStart<'static> {
         let mut start = BytesStart::new(self.name);
         for (name, value) in &self.attributes {
-            start.push_attribute((name.as_bytes(), attribute(&legal(value)).as_bytes()));
+            start.push_attribute((name.as_ref(), legal(value)));
         }
         start
     }
@@ -77,7 +77,7 @@ pub(super) fn write_document(
     outer: &[Element],
     inner: impl IntoIterator<Item = Element>,
 ) -> io::Result<()> {
-    let mut writer = Writer::new_with_indent(out, b' ', INDENT);
+    let mut writer = Writer::new_with_indent(out, ' ', INDENT);
     writer.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
     outer.iter().try_for_each(|element| writer.write_event(Event::Start(element.start())))?;
     inner.into_iter().try_for_each(|element| element.write(&mut writer))?;
@@ -100,15 +100,6 @@ fn legal(text: &str) -> Cow<'_, str> {
         kept.extend(strip_ansi_escapes::strip_str(words).chars().filter(|c| !is_illegal(*c)).chain(end.chars()));
     }
     Cow::Owned(kept)
-}
-
-/// Escapes a value. Readers would turn plain tabs and line ends into spaces.
-fn attribute(value: &str) -> Cow<'_, str> {
-    let escaped = quick_xml::escape::escape(value);
-    if !escaped.contains(WHITE_SPACE) {
-        return escaped;
-    }
-    Cow::Owned(escaped.replace('\t', "&#9;").replace('\n', "&#10;").replace('\r', "&#13;"))
 }
 
 #[cfg(test)]
