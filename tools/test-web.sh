@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks the sources in web/, compares web/dist with a new build, and runs the browser tests against BINARY.
-# Needs Node 20, Chromium and Python. With MUSTER_PICTURES=DIR, saves a picture of each page at three widths.
+# Needs Node 26, Chromium and Python. With MUSTER_PICTURES=DIR, saves a picture of each page at three widths.
 set -euo pipefail
 MUSTER_BINARY=$(realpath "${1:?usage: tools/test-web.sh BINARY}")
 cd "$(dirname "$0")/.."

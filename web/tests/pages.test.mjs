@@ -136,7 +136,7 @@ test("cursors give the tasks of --output json, each once", async () => {
     [`cause=${all[0].cause}`, all.slice(0, 200)],
   ]) {
     const found = [];
-    for (let cursor = ""; cursor !== null; ) {
+    for (let cursor = ""; cursor !== null;) {
       const page = await api(`runs/nightly/tasks?limit=40&${query}${cursor}`);
       found.push(...page.tasks);
       cursor = page.next && `&cursor=${page.next}`;
