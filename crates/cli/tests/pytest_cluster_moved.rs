@@ -99,6 +99,22 @@ fn drained_worker_does_not_hide_a_failure() {
     run.wait().exits(1).says("3 selected = 2 passed + 1 failed");
 }
 
+/// A failure leaves its group when it is sent to another worker.
+#[test]
+fn confirmed_failure_is_repeated_with_its_class() {
+    let pays = "while not os.path.exists('$DIR/is_lost'): time.sleep(0.01)";
+    let suite = CART.replace("$ADDS", "$WAITS; assert False").replace("$PAYS", pays);
+    let Some((cluster, worker, run)) = Cluster::waiting_in("$WAITS", &suite, "") else { return };
+    let witness = cluster.worker("b");
+    cluster.sandbox.write("go", "");
+    run.until_stdout(|shown| shown.contains("1 of 3"));
+    drop(witness.kill());
+    cluster.lose(worker);
+    cluster.sandbox.write("is_lost", "");
+    let _third = cluster.worker("c");
+    run.wait().exits(1).says("3 selected = 1 passed + 2 failed");
+}
+
 /// To the worker that comes back, the first test seems to have ended its process.
 #[test]
 fn confirmation_repeats_a_test_that_died_with_the_worker() {

@@ -2,26 +2,28 @@
 //! its group, a test may pass that always fails. So its lease names them, and they run again.
 
 use muster_proto::limits::COMPANY_BYTES_MAX;
-use muster_proto::v1::EarlierTest;
 use muster_proto::v1::workspace_spec::Source;
+use muster_proto::v1::{Attempt, EarlierTest, Outcome};
 
 use crate::company::was_lost;
 use crate::earlier::{ending, may_repeat};
 use crate::limits::{MOVED_GROUP_GAP_MAX, MOVED_GROUP_US};
+use crate::state::task::outcome_of;
 use crate::state::{Run, Task};
 
 /// Returns the tests to repeat before a leased task, nearest first. Those that an earlier lease has named are left out.
 pub(crate) fn to_repeat(run: &Run, index: u32, task: &Task, worker: &str) -> Vec<EarlierTest> {
     let group = task.group();
-    let has_moved = || was_taken_back(task) || follows_other_worker(run, index, group, worker);
+    let has_moved = || was_taken_back(task) || follows_other_worker(run, index, task, worker);
     if run.serial_group(group).is_none() || !has_moved() || shares_files(run) {
         return Vec::new();
     }
     let session = |task: &Task| task.lease().map(|lease| lease.session);
-    let has_named_the_rest = |other: &Task| was_taken_back(other) && session(other) == session(task);
+    let has_named_the_rest =
+        |other: &Task| other.group() == group && was_taken_back(other) && session(other) == session(task);
     let (mut tests, mut bytes, mut took_us) = (Vec::new(), 0, 0u64);
-    for (index, other) in members_before(run, index, group).take_while(|(_, other)| !has_named_the_rest(other)) {
-        let Some((wall_us, false)) = other.attempts().last().and_then(ending) else { continue };
+    for (index, other) in members_before(run, index, task).take_while(|(_, other)| !has_named_the_rest(other)) {
+        let Some((wall_us, false)) = other.attempts().iter().rev().find_map(ending) else { continue };
         let item = other.spec().item;
         bytes += item.len();
         if bytes > COMPANY_BYTES_MAX {
@@ -40,10 +42,28 @@ fn was_taken_back(task: &Task) -> bool {
 }
 
 /// A drained worker may have had no lease for the rest of its group.
-fn follows_other_worker(run: &Run, index: u32, group: u32, worker: &str) -> bool {
-    let before = index.checked_sub(1).and_then(|index| run.task(index)).filter(|before| before.group() == group);
-    let attempts = before.filter(|before| before.result().is_some()).map_or(&[][..], Task::attempts);
-    !attempts.is_empty() && attempts.iter().all(|attempt| attempt.worker != worker)
+fn follows_other_worker(run: &Run, index: u32, task: &Task, worker: &str) -> bool {
+    let Some(before) = index.checked_sub(1).and_then(|index| run.task(index)) else { return false };
+    if before.group() != task.group() {
+        return has_left_group_of(before, task) && first_failure(before).is_some_and(|first| first.worker != worker);
+    }
+    let attempts = before.attempts();
+    before.result().is_some() && !attempts.is_empty() && attempts.iter().all(|attempt| attempt.worker != worker)
+}
+
+fn first_failure(task: &Task) -> Option<&Attempt> {
+    task.attempts().iter().find(|attempt| outcome_of(attempt) == Outcome::Failed)
+}
+
+/// A failure loses its group when it goes to a second worker. Only its name still shows its class or file.
+fn has_left_group_of(task: &Task, member: &Task) -> bool {
+    task.group() == 0 && first_failure(task).is_some() && parent(task.name()) == parent(member.name())
+}
+
+fn parent(name: &str) -> Option<&str> {
+    let (file, rest) = name.split_once("::")?;
+    let test = rest.split('[').next()?;
+    Some(test.rfind("::").map_or(file, |end| &name[..file.len() + 2 + end]))
 }
 
 /// The files of the earlier tests are still there then, and a second run would add to them.
@@ -52,11 +72,21 @@ fn shares_files(run: &Run) -> bool {
 }
 
 /// Returns the earlier tests of a group, nearest first.
-fn members_before(run: &Run, mut index: u32, group: u32) -> impl Iterator<Item = (u32, &Task)> {
+fn members_before<'r>(run: &'r Run, mut index: u32, task: &'r Task) -> impl Iterator<Item = (u32, &'r Task)> {
+    let (group, mut next) = (task.group(), task);
     std::iter::from_fn(move || {
         let mut earlier = (0..index).rev().take(MOVED_GROUP_GAP_MAX).filter_map(|at| Some((at, run.task(at)?)));
-        let member = earlier.find(|(_, task)| task.group() == group)?;
-        index = member.0;
-        Some(member)
+        (index, next) = earlier.find(|(_, task)| task.group() == group || has_left_group_of(task, next))?;
+        Some((index, next))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn parent_ignores_parameters() {
+        assert_eq!(super::parent("a.py::Cart::test_x[::1]"), Some("a.py::Cart"));
+        assert_eq!(super::parent("[id]/a.py::test_x[::1]"), Some("[id]/a.py"));
+        assert_eq!(super::parent("a.py"), None);
+    }
 }
