@@ -11,7 +11,7 @@ pub const BACKUP_BYTES_MAX: u64 = 128 << 30;
 /// Most backups in one store.
 pub const BACKUPS_MAX: usize = 100_000;
 /// Time without a write after which a partial file counts as the leftover of a killed process.
-pub const PARTIAL_IDLE_MAX: Duration = Duration::from_secs(3_600);
+pub const PARTIAL_IDLE_MAX: Duration = Duration::from_hours(1);
 /// Bytes after which a backup in a folder is synced. One large fsync would stall a log on the same disk.
 pub const UNSYNCED_BYTES_MAX: usize = 8 << 20;
 /// Size of a part of an S3 upload. One part is in memory at a time.

@@ -52,7 +52,7 @@ impl Name {
 
     /// Returns `None` for every name that muster would not have written.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let parts: Vec<&str> = text.strip_prefix("muster-")?.strip_suffix(".backup")?.split('-').collect();
+        let parts: Vec<&str> = text.strip_circumfix("muster-", ".backup")?.split('-').collect();
         let [time, cluster, index, origin] = parts[..] else { return None };
         let (date, hour) = (format!("{}-{}", time.get(..4)?, time.get(4..6)?), time.get(6..11)?);
         let time = humantime::parse_rfc3339(&format!("{date}-{hour}:{}:{}", time.get(11..13)?, time.get(13..)?));

@@ -30,7 +30,7 @@ pub(crate) const PROJECT_DIR_NAME_CHARS_MAX: usize = 24;
 pub(crate) const PROJECTS_LOOKED_AT_MAX: usize = 10_000;
 /// Time without use after which data of a missing project is removed automatically. The project may only have been
 /// moved.
-pub(crate) const GONE_PROJECT_KEPT: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+pub(crate) const GONE_PROJECT_KEPT: Duration = Duration::from_hours(30 * 24);
 
 /// Longest total time of all tests for which they run in one process, even without a head start.
 pub(crate) const QUICK_TASK_TIME_US_MAX: u64 = 250_000;
@@ -247,7 +247,7 @@ pub(crate) const RECOVER_AGAIN_MIN: Duration = Duration::from_secs(30);
 /// ...up to this limit.
 pub(crate) const RECOVER_AGAIN_MAX: Duration = Duration::from_secs(1_800);
 /// Time without the same repair after which the next one counts as the first.
-pub(crate) const RECOVER_FORGET: Duration = Duration::from_secs(6 * 3_600);
+pub(crate) const RECOVER_FORGET: Duration = Duration::from_hours(6);
 /// Restarts within [`RECOVER_FLAP_WINDOW`] from which a coordinator counts as flapping.
 pub(crate) const RECOVER_FLAP_RESTARTS: usize = 3;
 /// Time for which a restart counts.
@@ -297,7 +297,7 @@ pub(crate) const ELECTION_TIMEOUT_MS_MAX: u64 = 60_000;
 /// Shortest `--worker-timeout`: fifteen heartbeats at intervals of 0.2 seconds.
 pub(crate) const WORKER_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 /// Longest `--worker-timeout`.
-pub(crate) const WORKER_TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const WORKER_TIMEOUT_MAX: Duration = Duration::from_hours(24);
 /// Smallest ratio of `--worker-timeout` to the longest election timeout.
 pub(crate) const WORKER_TIMEOUT_ELECTIONS_MIN: u32 = 10;
 

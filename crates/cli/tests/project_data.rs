@@ -84,7 +84,7 @@ fn first_run_removes_old_project_data() {
     };
     first_run("old");
     let data = sandbox.data("");
-    let day = Duration::from_secs(24 * 60 * 60);
+    let day = Duration::from_hours(24);
     let used_before = |days: u32| {
         let dir = fs::File::open(&data).expect("readable");
         dir.set_modified(SystemTime::now() - day * days).expect("ours");

@@ -259,7 +259,7 @@ pub(crate) const AUDIT_ADDITIONS_MAX: usize = 16_384;
 pub(crate) const AUDIT_ROWS_WAITING_MAX: usize = 4_096;
 
 /// Maximum time that the log's wall clock ignores corrections of the system clock while runs continue.
-pub(crate) const WALL_CLOCK_KEPT_MAX: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const WALL_CLOCK_KEPT_MAX: Duration = Duration::from_hours(24);
 
 const _: () = {
     assert!(TCP_CONNECTIONS_MAX < SERVED_CONNECTIONS_MAX && HTTP1_CONNECTIONS_MAX < SERVED_CONNECTIONS_MAX);

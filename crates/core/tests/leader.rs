@@ -144,7 +144,7 @@ fn hello_of_ended_session_is_answered() {
 fn time_as_follower_is_not_counted() {
     let mut host = Host::new();
     assert_eq!(host.with(Leader::end_term).streams, [STREAM]);
-    host.time += Duration::from_secs(3_600);
+    host.time += Duration::from_hours(1);
     host.with(|leader, now| leader.begin_term(now, 3, "c".into()));
     host.leader.advance_time();
     assert_eq!(host.with(Leader::next_entry).expect("time is due").entry.elapsed_us, 0);

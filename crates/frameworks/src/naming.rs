@@ -12,10 +12,7 @@ pub(crate) fn bounded(name: String) -> String {
         return name;
     }
     let digest = format!("...#{:016x}", xxhash_rust::xxh3::xxh3_64(name.as_bytes()));
-    let mut end = NAME_BODY_BYTES_MAX - digest.len();
-    while !name.is_char_boundary(end) {
-        end -= 1;
-    }
+    let end = name.floor_char_boundary(NAME_BODY_BYTES_MAX - digest.len());
     name[..end].to_owned() + &digest
 }
 

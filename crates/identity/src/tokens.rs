@@ -373,7 +373,7 @@ mod tests {
         let (_dir, file) = file();
         let (token, _) = file.create(Some("short"), Role::Read, Expiry::After(Duration::ZERO)).unwrap();
         assert_eq!(file.check(&token), Err(TokenError::Expired("short".into())));
-        let (token, _) = file.create(Some("long"), Role::Read, Expiry::After(Duration::from_secs(3_600))).unwrap();
+        let (token, _) = file.create(Some("long"), Role::Read, Expiry::After(Duration::from_hours(1))).unwrap();
         assert!(file.check(&token).is_ok());
     }
 

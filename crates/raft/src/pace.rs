@@ -57,7 +57,7 @@ struct Clock {
 /// The clock of this process. There is only one, because the library asks for the time without naming a node.
 static CLOCK: LazyLock<RwLock<Clock>> = LazyLock::new(|| {
     // The library subtracts from times just after the start, so the clock does not begin at zero.
-    let showed = Duration::from_secs(86_400);
+    let showed = Duration::from_hours(24);
     RwLock::new(Clock { since: Instant::now(), showed, pace: Pace::USUAL, before: Pace::USUAL })
 });
 

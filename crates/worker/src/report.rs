@@ -203,11 +203,7 @@ fn duration(ms: u64) -> String {
 fn bounded(parts: impl Iterator<Item = String>) -> String {
     let mut text = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ");
     if text.len() > MESSAGE_TEXT_BYTES_MAX {
-        let mut end = MESSAGE_TEXT_BYTES_MAX - 3;
-        while !text.is_char_boundary(end) {
-            end -= 1;
-        }
-        text.truncate(end);
+        text.truncate(text.floor_char_boundary(MESSAGE_TEXT_BYTES_MAX - 3));
         text.push_str("...");
     }
     text

@@ -34,7 +34,7 @@ pub(crate) fn listen_for_listing(place: &ProjectDir) -> Result<(UnixListener, Pa
     for path in candidates(place, "list-") {
         // Other projects may run in containers that share this directory, and whose processes cannot be seen here.
         if let (Some(dir), Some(own)) = (path.parent(), path.file_stem().and_then(|stem| stem.to_str())) {
-            remove_of_the_gone(dir, |name| name.strip_prefix(own)?.strip_suffix(".sock")?.parse().ok());
+            remove_of_the_gone(dir, |name| name.strip_circumfix(own, ".sock")?.parse().ok());
         }
     }
     listen_as(place, &format!("list-{}", std::process::id()))

@@ -51,8 +51,10 @@ fn section(group: &Group, hints: &Hints) -> String {
 
 /// Returns the end of an output as a block that opens on a click.
 fn folded(output: &str) -> String {
-    let start = (output.len().saturating_sub(OUTPUT_BYTES_MAX)..output.len()).find(|at| output.is_char_boundary(*at));
-    let Some(end) = start.map(|start| &output[start..]) else { return String::new() };
+    let end = &output[output.ceil_char_boundary(output.len().saturating_sub(OUTPUT_BYTES_MAX))..];
+    if end.is_empty() {
+        return String::new();
+    }
     let fence = ticks(end) + "``";
     format!("\n<details><summary>End of the output</summary>\n\n{fence}text\n{end}{fence}\n\n</details>\n")
 }

@@ -37,7 +37,7 @@ pub(super) const HISTORY_SEARCH_MAX: Duration = Duration::from_secs(2);
 /// Maximum number of kinds of waiting tasks in one answer.
 pub(super) const QUEUE_KINDS_MAX: usize = 200;
 /// Life of a browser's session.
-pub(super) const SESSION_LIFE: Duration = Duration::from_secs(12 * 3_600);
+pub(super) const SESSION_LIFE: Duration = Duration::from_hours(12);
 /// Life of a one-time link.
 pub(super) const TICKET_LIFE: Duration = Duration::from_secs(300);
 /// Maximum number of unused one-time links. A new one displaces the oldest.

@@ -264,9 +264,5 @@ impl State {
 
 /// Returns the reason, cut to the length that is stored.
 pub(super) fn bounded(reason: &str) -> &str {
-    let mut end = reason.len().min(CIRCUIT_REASON_BYTES_MAX);
-    while !reason.is_char_boundary(end) {
-        end -= 1;
-    }
-    &reason[..end]
+    &reason[..reason.floor_char_boundary(CIRCUIT_REASON_BYTES_MAX)]
 }

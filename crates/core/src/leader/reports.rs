@@ -77,8 +77,7 @@ fn cut_text(text: &mut String, bytes_max: usize) -> bool {
     if text.len() <= bytes_max {
         return false;
     }
-    let whole = (0..=bytes_max).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
-    text.truncate(whole);
+    text.truncate(text.floor_char_boundary(bytes_max));
     true
 }
 

@@ -130,8 +130,8 @@ fn ask(adapter: &Adapter) -> Result<(Vec<u8>, String), ListingError> {
     if answer.status.success() {
         return Ok((answer.stdout, said));
     }
-    let from = (said.len().saturating_sub(ADAPTER_SAID_BYTES_MAX)..=said.len()).find(|at| said.is_char_boundary(*at));
-    let said: Vec<String> = said[from.unwrap_or(0)..].trim().lines().map(|line| printable(line.as_bytes())).collect();
+    let from = said.ceil_char_boundary(said.len().saturating_sub(ADAPTER_SAID_BYTES_MAX));
+    let said: Vec<String> = said[from..].trim().lines().map(|line| printable(line.as_bytes())).collect();
     Err(ListingError::Failed { adapter: name, command, status: answer.status, said: said.join("\n") })
 }
 

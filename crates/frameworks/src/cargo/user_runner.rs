@@ -88,7 +88,7 @@ impl<'a> Targets<'a> {
     /// Returns the values of `target.'cfg(...)'.KEY`. Cargo itself reports conditions that it cannot read.
     fn conditional(&self, key: &str) -> Vec<(CfgExpr, Setting<'_>)> {
         let read = |table: &str| {
-            let condition = CfgExpr::from_str(table.strip_prefix("cfg(")?.strip_suffix(')')?).ok()?;
+            let condition = CfgExpr::from_str(table.strip_circumfix("cfg(", ')')?).ok()?;
             Some((condition, self.config.get(&["target", table, key])?))
         };
         self.config.target_tables().into_iter().filter_map(read).collect()

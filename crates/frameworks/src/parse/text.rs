@@ -39,8 +39,7 @@ pub(super) fn id(bytes: &[u8]) -> String {
 
 /// Cuts the text to at most `bytes_max` bytes.
 fn cut(text: &mut String, bytes_max: usize) {
-    let end = (0..=bytes_max.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
-    text.truncate(end.unwrap_or(0));
+    text.truncate(text.floor_char_boundary(bytes_max));
 }
 
 /// Returns `bytes` as one line for people. Each run of white space becomes one space.

@@ -347,8 +347,7 @@ impl Receiver {
         }
         let left = LISTING_PROBLEM_BYTES_MAX - self.problem_bytes;
         if problem.text.len() > left {
-            let end = (0..=left).rev().find(|at| problem.text.is_char_boundary(*at)).unwrap_or(0);
-            problem.text.truncate(end);
+            problem.text.truncate(problem.text.floor_char_boundary(left));
             problem.text.push_str("\n[cut]");
         }
         self.problem_bytes += problem.text.len().min(left);

@@ -18,7 +18,7 @@ pub(super) fn versions(program: &Path) -> Option<(String, String)> {
     let packages = fs::read_dir(prefix.join("lib").join(name).join("site-packages")).ok()?;
     let pytest = packages.flatten().find_map(|entry| {
         let name = entry.file_name();
-        Some(name.to_str()?.strip_prefix("pytest-")?.strip_suffix(".dist-info")?.to_owned())
+        Some(name.to_str()?.strip_circumfix("pytest-", ".dist-info")?.to_owned())
             .filter(|version| version.starts_with(|first: char| first.is_ascii_digit()))
     })?;
     Some((python.to_owned(), pytest))

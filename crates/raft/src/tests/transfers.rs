@@ -163,7 +163,7 @@ async fn stalled_transfer_is_abandoned() {
     let wanted: SnapshotWanted = link.ask(&offer).await.unwrap().unwrap();
     assert_eq!(wanted.offset, 0);
     tokio::time::pause();
-    tokio::time::timeout(Duration::from_secs(3_600), served).await.expect("it waits no longer").unwrap();
+    tokio::time::timeout(Duration::from_hours(1), served).await.expect("it waits no longer").unwrap();
     tokio::time::resume();
     to.shutdown().await.unwrap();
 }

@@ -169,7 +169,7 @@ impl<'a> Line<'a> {
 
     /// Returns the name in `---- NAME stdout ----`.
     fn header(&self) -> Option<&'a str> {
-        let inner = self.bytes.strip_prefix(b"---- ")?.strip_suffix(b" stdout ----\n")?;
+        let inner = self.bytes.strip_circumfix(b"---- ", b" stdout ----\n")?;
         str::from_utf8(inner.strip_suffix(b" - should panic").unwrap_or(inner)).ok()
     }
 
@@ -186,7 +186,7 @@ impl<'a> Line<'a> {
 
 /// Returns the name in a line of the harness's list of tests.
 fn listed(line: &[u8]) -> Option<&str> {
-    str::from_utf8(line.strip_prefix(b"    ")?.strip_suffix(b"\n")?).ok()
+    str::from_utf8(line.strip_circumfix(b"    ", b"\n")?).ok()
 }
 
 #[cfg(test)]

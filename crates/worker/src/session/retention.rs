@@ -129,7 +129,7 @@ mod tests {
 
     use super::*;
 
-    const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+    const DAY: Duration = Duration::from_hours(24);
 
     /// Returns a directory with outputs of runs 1, 2 and 3, of 100 bytes each. The first one is the oldest.
     fn data() -> (tempfile::TempDir, DataDir, SystemTime) {

@@ -187,7 +187,7 @@ impl Text {
 
 /// Returns the title in a line: `stdout call` for `---- Captured stdout call ----`.
 fn captured(line: &str) -> Option<&str> {
-    let bare = line.strip_prefix("--")?.strip_suffix("--")?.trim_matches('-').trim();
+    let bare = line.strip_circumfix("--", "--")?.trim_matches('-').trim();
     bare.strip_prefix("Captured ")
 }
 

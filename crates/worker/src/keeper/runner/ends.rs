@@ -333,11 +333,7 @@ pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 fn bounded(text: &str) -> String {
-    let mut end = text.len().min(MESSAGE_TEXT_BYTES_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    text[..end].to_owned()
+    text[..text.floor_char_boundary(MESSAGE_TEXT_BYTES_MAX)].to_owned()
 }
 
 fn detail_of(result: &TestResult) -> TestDetail {
