@@ -11,7 +11,7 @@ use crate::support::Running;
 pub(crate) struct Record {
     /// Workers that had an attempt, in the order of the attempts.
     pub(crate) attempts: BTreeMap<String, Vec<String>>,
-    /// Number of starts of each task.
+    /// Number of starts of each task, without the repetition of a class that has moved.
     pub(crate) starts: BTreeMap<String, usize>,
 }
 
@@ -54,13 +54,28 @@ impl Lab {
         let attempts: BTreeMap<String, Vec<String>> = rows.iter().map(of).collect();
         assert_eq!((rows.len(), attempts.len()), (count, count));
         assert_eq!(self.sandbox.lines("overlaps"), [] as [&str; 0], "an attempt outlived its lease");
-        let starts = self.starts();
+        let mut starts = self.starts();
+        for name in before_a_move(&attempts) {
+            starts.entry(name.to_owned()).and_modify(|times| *times = (*times - 1).max(1));
+        }
         for (name, attempts) in &attempts {
             let started = starts.get(name).copied().unwrap_or(0);
             assert!((1..=attempts.len()).contains(&started), "{name}: {started} starts, attempts on {attempts:?}");
         }
         Record { attempts, starts }
     }
+}
+
+/// Returns the tests that ended on a worker which then lost another test of their class. The next worker repeats them.
+fn before_a_move(attempts: &BTreeMap<String, Vec<String>>) -> impl Iterator<Item = &str> {
+    fn begun<'a>(name: &'a str, workers: &'a [String]) -> Option<(&'a str, &'a str)> {
+        Some((name.rsplit_once("::")?.0, workers.first()?))
+    }
+    let moved = attempts.iter().filter(|(_, workers)| workers.len() > 1);
+    let moved: BTreeSet<_> = moved.filter_map(|(name, workers)| begun(name, workers)).collect();
+    attempts.iter().filter_map(move |(name, workers)| {
+        (workers.len() == 1 && moved.contains(&begun(name, workers)?)).then_some(name.as_str())
+    })
 }
 
 impl Record {

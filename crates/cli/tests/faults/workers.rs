@@ -61,7 +61,7 @@ fn result_of_returning_worker_counts() {
     lab.until_equal();
 }
 
-/// Kills w1 while one of its tasks waits. Checks that only this task runs again.
+/// Kills w1 while one of its tasks waits. Checks that only this task gets another attempt.
 fn what_ran_on_a_killed_worker_runs_again(lab: &Lab, run: Running) {
     let task = lab.held_by("w1");
     lab.kill("w1");

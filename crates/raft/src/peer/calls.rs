@@ -1,7 +1,7 @@
 //! Sends single requests to other coordinators, over connections of the pool.
 //!
-//! A vote or a heartbeat is given up if its answer takes too long. Dialling and waiting for the answer
-//! continue nevertheless. If the connection ended with the question, a new one would take several times as long.
+//! A vote or a heartbeat is given up if its answer takes too long. Dialling and waiting for the answer continue
+//! nevertheless. If the connection ended with the question, a new one would take several times as long.
 
 use std::io;
 use std::sync::Arc;
