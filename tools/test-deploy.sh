@@ -23,7 +23,7 @@ fi
 venv=$(realpath -m "${CARGO_TARGET_DIR:-target}/test-deploy")
 [ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
 "$venv/bin/python" -m pip --quiet --disable-pip-version-check install \
-    pytest==9.2.0 check-jsonschema==0.39.0 kubernetes-validate==1.37.0 'PyYAML==6.*'
+    pytest==9.2.0 check-jsonschema==0.40.0 kubernetes-validate==1.37.0 'PyYAML==6.*'
 
 # The containers get a control group below ours, and namespaces that end with the tests.
 cgroups=$(findmnt --noheadings --first-only --types cgroup2 --output TARGET) || fail "no cgroup2 file system is mounted"

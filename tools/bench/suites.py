@@ -18,7 +18,7 @@ from pathlib import Path
 import common
 import results
 
-PYTEST, XDIST = "pytest==9.2.0", "pytest-xdist==3.8.0"
+PYTEST, XDIST = "pytest==9.2.0", "pytest-xdist==3.9.0"
 TABLE = Path(__file__).with_name("suites.toml")
 ON_CLUSTER = Path(__file__).resolve().with_name("on_cluster.sh")
 WITH_SERVERS = ON_CLUSTER.with_name("with_servers.sh")

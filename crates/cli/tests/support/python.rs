@@ -8,14 +8,14 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 /// Exact versions to install: a new release must not make a test fail.
-const REQUIREMENTS: [&str; 3] = ["pytest==9.2.0", "pytest-xdist==3.8.0", "pytest-cov==7.0.0"];
+const REQUIREMENTS: [&str; 3] = ["pytest==9.2.0", "pytest-xdist==3.9.0", "pytest-cov==7.1.0"];
 /// Plugins that are the subject of some fixtures.
 const PLUGINS: [&str; 5] = [
     "pytest-randomly==5.1.0",
     "pytest-timeout==2.4.0",
     "pytest-rerunfailures==16.7",
     "pytest-asyncio==1.5.0",
-    "hypothesis==6.170.15",
+    "hypothesis==6.179.0",
 ];
 
 /// A package whose own tests are run as they were published.
