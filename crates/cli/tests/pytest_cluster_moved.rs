@@ -115,6 +115,25 @@ fn confirmed_failure_is_repeated_with_its_class() {
     run.wait().exits(1).says("3 selected = 1 passed + 2 failed");
 }
 
+/// The first test may have met another slot, so it has no result while the rest of its class goes on.
+#[test]
+fn unchecked_failure_is_repeated_with_its_class() {
+    let suite = CART.replace("$ADDS", "raise OSError(98, 'Address already in use')");
+    let suite = suite.replace("$PAYS", "\n    def test_waits(self): wait()");
+    let Some(python) = crate::support::python::python() else { return };
+    let sandbox = Sandbox::new();
+    let nodes = Nodes::start(&sandbox, 1);
+    sandbox.write("project/test_cart.py", suite.replace("$DIR", &sandbox.path("").to_string_lossy()));
+    let worker = nodes.worker(&sandbox, "a", "--slots 2");
+    let run = start_project(&sandbox, &nodes, python, "");
+    run.until_stdout(|shown| shown.contains("1 of 4"));
+    let cluster = Cluster { nodes, sandbox };
+    cluster.lose(worker);
+    cluster.sandbox.write("go", "");
+    let _other = cluster.worker("b");
+    run.wait().exits(1).says("4 selected = 2 passed + 2 failed");
+}
+
 /// To the worker that comes back, the first test seems to have ended its process.
 #[test]
 fn confirmation_repeats_a_test_that_died_with_the_worker() {

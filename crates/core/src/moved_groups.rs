@@ -22,8 +22,15 @@ pub(crate) fn to_repeat(run: &Run, index: u32, task: &Task, worker: &str) -> Vec
     let has_named_the_rest =
         |other: &Task| other.group() == group && was_taken_back(other) && session(other) == session(task);
     let (mut tests, mut bytes, mut took_us) = (Vec::new(), 0, 0u64);
-    for (index, other) in members_before(run, index, task).take_while(|(_, other)| !has_named_the_rest(other)) {
-        let Some((wall_us, false)) = other.attempts().iter().rev().find_map(ending) else { continue };
+    let mut later_has_ended = false;
+    for (index, other) in members_before(run, index, task) {
+        if !later_has_ended && has_named_the_rest(other) {
+            break;
+        }
+        // A failure that waits for its check has no report, but it has run if a later test has.
+        let unreported = (later_has_ended && other.result().is_none()).then_some((0, false));
+        let Some((wall_us, false)) = other.attempts().iter().rev().find_map(ending).or(unreported) else { continue };
+        later_has_ended = true;
         let item = other.spec().item;
         bytes += item.len();
         if bytes > COMPANY_BYTES_MAX {

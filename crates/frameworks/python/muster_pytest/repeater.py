@@ -61,8 +61,9 @@ class Repeater:
         sequence = self.runner.checks.sequence
         names = self.runner.checks.own_names(entry.get("group_before", []))
         positions = {sequence.positions[name] for name, _ in names if name not in sequence.ran}
-        if "group_was_cut" in entry:
-            positions |= sequence.missing_of_group(entry["item"], entry.get("whole_group", 0))
+        begun_here = sequence.missing_of_group(entry["item"], entry.get("whole_group", 0))
+        # The coordinator does not know that a test has run if it waits for its check.
+        positions |= {position for position in begun_here if "group_was_cut" in entry or sequence.board.doubted[position]}
         if sequence.last >= 0 and sequence.board.groups[sequence.last] == entry.get("whole_group"):
             # Tests that were left out must not follow later ones.
             positions = {position for position in positions if position > sequence.last}
