@@ -115,11 +115,20 @@ fn confirmed_failure_is_repeated_with_its_class() {
     run.wait().exits(1).says("3 selected = 1 passed + 2 failed");
 }
 
-/// The first test may have met another slot, so it has no result while the rest of its class goes on.
 #[test]
 fn unchecked_failure_is_repeated_with_its_class() {
-    let suite = CART.replace("$ADDS", "raise OSError(98, 'Address already in use')");
-    let suite = suite.replace("$PAYS", "\n    def test_waits(self): wait()");
+    lose_after_a_collision(&CART.replace("$PAYS", "\n    def test_waits(self): wait()"));
+}
+
+#[test]
+fn unchecked_failure_just_before_a_loss_is_repeated() {
+    let first = "items = []\n    def test_first(self): pass";
+    lose_after_a_collision(&CART.replace("$PAYS", "wait()").replace("items = []", first));
+}
+
+/// `test_adds` may have met another slot, so it has no result while the rest of its class goes on.
+fn lose_after_a_collision(suite: &str) {
+    let suite = suite.replace("$ADDS", "raise OSError(98, 'Address already in use')");
     let Some(python) = crate::support::python::python() else { return };
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
@@ -127,6 +136,7 @@ fn unchecked_failure_is_repeated_with_its_class() {
     let worker = nodes.worker(&sandbox, "a", "--slots 2");
     let run = start_project(&sandbox, &nodes, python, "");
     run.until_stdout(|shown| shown.contains("1 of 4"));
+    until(|| sandbox.path("waits").exists(), || "the test to wait".to_owned());
     let cluster = Cluster { nodes, sandbox };
     cluster.lose(worker);
     cluster.sandbox.write("go", "");

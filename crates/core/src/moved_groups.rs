@@ -11,7 +11,7 @@ use crate::limits::{MOVED_GROUP_GAP_MAX, MOVED_GROUP_US};
 use crate::state::task::outcome_of;
 use crate::state::{Run, Task};
 
-/// Returns the tests to repeat before a leased task, nearest first. Those that an earlier lease has named are left out.
+/// Returns the tests to repeat before a leased task, nearest first. An earlier lease may have named the rest.
 pub(crate) fn to_repeat(run: &Run, index: u32, task: &Task, worker: &str) -> Vec<EarlierTest> {
     let group = task.group();
     let has_moved = || was_taken_back(task) || follows_other_worker(run, index, task, worker);
@@ -25,6 +25,14 @@ pub(crate) fn to_repeat(run: &Run, index: u32, task: &Task, worker: &str) -> Vec
     let mut later_has_ended = false;
     for (index, other) in members_before(run, index, task) {
         if !later_has_ended && has_named_the_rest(other) {
+            // It may run as a check, or get its result from the lost worker. A runner that has run it leaves it out.
+            let item = other.spec().item;
+            tests.extend(may_repeat(other, task).then_some(EarlierTest {
+                item,
+                index,
+                group,
+                ..EarlierTest::default()
+            }));
             break;
         }
         // A failure that waits for its check has no report, but it has run if a later test has.
