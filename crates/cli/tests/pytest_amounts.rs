@@ -143,7 +143,7 @@ def test_uses(number):
 ";
     let Some(suite) = Suite::new(&[("test_a.py", module)]) else { return };
     on_worker(&suite, "licence=1", "--needs licence=1 --group-by file").exits(1).says("11 passed + 1 crashed");
-    // The group begins again after it has made way for that try.
+    // The group begins again once, after it has made way for that try.
     let noted = suite.sandbox.lines("noted");
-    assert_eq!(noted, ["takes", "frees"].repeat((noted.len() / 2).max(13)));
+    assert_eq!(noted, ["takes", "frees"].repeat((noted.len() / 2).clamp(13, 24)));
 }
