@@ -99,6 +99,27 @@ fn drained_worker_does_not_hide_a_failure() {
     run.wait().exits(1).says("3 selected = 2 passed + 1 failed");
 }
 
+/// A worker that gets no more tests tears down their fixtures. The same happens if it is held back for its failures.
+#[test]
+fn class_begins_again_after_an_early_teardown() {
+    let fixture = "\
+    @__import__('pytest').fixture(scope='class', autouse=True)
+    def cart(self):
+        yield
+        self.items.clear()
+        note('down')
+";
+    let suite = format!("{CART}    {fixture}");
+    let Some((cluster, _worker, run)) = Cluster::waiting_in("$PAYS", &suite, "") else { return };
+    cluster.sandbox.run(&cluster.nodes.line("drain a")).exits(0);
+    until(|| cluster.nodes.leased(&cluster.sandbox) == 1, || "the last test to come back".to_owned());
+    cluster.sandbox.write("go", "");
+    until(|| cluster.sandbox.lines("ran").contains(&"down".to_owned()), || run.stdout());
+    cluster.sandbox.run(&cluster.nodes.line("undrain a")).exits(0);
+    run.wait().exits(1).says("3 selected = 2 passed + 1 failed");
+    assert_eq!(cluster.sandbox.lines("ran")[..7], ["adds", "pays", "down", "adds", "pays", "is_empty", "down"]);
+}
+
 /// A failure leaves its group when it is sent to another worker.
 #[test]
 fn confirmed_failure_is_repeated_with_its_class() {

@@ -6,6 +6,7 @@ use muster_frameworks::runner_protocol;
 use muster_proto::v1::{EarlierTest, Start};
 
 use super::super::state::Keeper;
+use super::process::Runner;
 use super::waiting::{index_of, run_of};
 
 /// Groups by run and number.
@@ -45,6 +46,17 @@ impl Keeper {
     pub(super) fn note_cut(&mut self, slot: usize) {
         let runner = self.slots[slot].runner.as_ref().filter(|runner| self.must_go_on(runner));
         self.runners.moved_groups.cut.extend(runner.map(|runner| (runner.run, runner.group)));
+    }
+
+    /// Returns true if the runner has torn down its fixtures in the middle of its group, because no lease came. The
+    /// rest would get new fixtures without the earlier tests, so it needs a new process. A retry has its own rules.
+    pub(super) fn has_left_its_group(&self, runner: &Runner) -> bool {
+        let Some(suite) = self.runners.suites.known.get(&runner.run).filter(|_| runner.told_drained) else {
+            return false;
+        };
+        let next = self.following(runner).and_then(|place| suite.waiting.get(&place));
+        let is_replaceable = !(self.is_whole(runner.run) || runner.has_database || suite.one_runner);
+        is_replaceable && self.must_go_on(runner) && next.is_some_and(|next| next.last_failure.is_empty())
     }
 
     /// Takes the names out of a lease. A local run keeps its data when it is resumed, so tests would add theirs twice.

@@ -131,6 +131,10 @@ impl Keeper {
             // A group of its own may arrive before the runner needs it, or another runner may reach these tests first.
             return true;
         }
+        if goes_on && self.has_left_its_group(runner) {
+            self.nothing_of_suite(slot, now, true);
+            return true;
+        }
         if self.goes_back(runner, next[0]) && self.can_be_replaced(runner, now) {
             // What later tests have left in this process must not reach earlier ones.
             if runner.wants {
