@@ -5,6 +5,7 @@ use muster_proto::limits::EARLIER_TESTS_MAX;
 use muster_proto::v1::{Attempt, EarlierTest, EarlierTests, ListEarlier, Outcome};
 
 use crate::State;
+use crate::company::was_lost;
 use crate::limits::EARLIER_LIST_BYTES;
 use crate::state::Task;
 use crate::state::task::{Lease, outcome_of};
@@ -28,7 +29,9 @@ pub fn list(
         let (index, task) = (list.end, run.task(list.end)?);
         let is_open = task.result().is_none() && task.lease().is_none_or(|lease| lease.session != session);
         let doubtful = task.lease().filter(|_| is_open).and_then(&doubtful_us).map(|us| (us, us == 0));
-        match doubtful.or_else(|| task.attempts().iter().rev().find_map(ending)) {
+        // The session has not run a lost test yet if its next attempt is a check of its own.
+        let lost = (!is_open && index < at.index && was_lost(task)).then_some((0, false));
+        match doubtful.or_else(|| task.attempts().iter().rev().find_map(ending)).or(lost) {
             Some((_, false)) | None if !may_repeat(task, checked) => {}
             Some((wall_us, ended_process)) => {
                 let item = task.spec().item;

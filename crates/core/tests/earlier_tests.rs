@@ -56,6 +56,15 @@ fn list_stops_at_a_test_that_is_open_elsewhere() {
     assert_eq!(listed(&world, asked, |_| Some(0)), ("a b! open! c".into(), 6));
 }
 
+/// Its next attempt may be a check, which comes after the one that asks.
+#[test]
+fn lost_test_is_listed_for_its_new_worker() {
+    let mut world = world(["lost", "checked"].map(test).into());
+    end_elsewhere(&mut world, 0, Outcome::Preempted);
+    assert_eq!(world.grant(0, ASKING), 1);
+    assert_eq!(listed(&world, request(&world, 1), |_| None), ("lost".into(), 2));
+}
+
 #[test]
 fn tests_that_need_a_lease_are_left_out() {
     let needs = |key: &str| TaskSpec { needs: vec![KeyValue { key: key.into(), value: "a".into() }], ..test(key) };

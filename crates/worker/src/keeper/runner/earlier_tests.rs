@@ -34,11 +34,23 @@ struct OfRun {
     urgent_checks: u32,
     /// Set while a check is urgent: the end of its wait for the list.
     urgent_until_ms: Option<u64>,
+    /// Index of the first test that the urgent check does not wait for.
+    skipped_from: Option<u32>,
 }
 
 impl OfRun {
     fn lacks(&self, index: u32) -> bool {
         !self.is_lost && (self.end..=EARLIER_TESTS_MAX).contains(&index)
+    }
+
+    /// Call when a check has got the list. Later ones ask again for what an urgent one has gone without.
+    fn end_urgency(&mut self) {
+        (self.streak, self.urgent_until_ms) = (0, None);
+        if let Some(from) = self.skipped_from.take() {
+            self.tests.retain(|test| test.index < from);
+            self.bytes = self.tests.iter().map(|test| test.item.len()).sum();
+            (self.end, self.stalled_ms) = (from, None);
+        }
     }
 }
 
@@ -114,15 +126,18 @@ impl Keeper {
     /// Call when a runner gets this batch. Returns the tests that its check may repeat; `None` if it gets no list.
     pub(super) fn begin_check(&mut self, batch: &[Start]) -> Option<Vec<runner_protocol::EarlierTest>> {
         let first = batch.first().filter(|first| self.shares_check(first) == Some(true))?;
-        if let Some(known) = self.runners.earlier.runs.get_mut(&run_of(first)) {
-            (known.streak, known.urgent_until_ms) = (0, None);
-        }
-        let known = self.runners.earlier.runs.get(&run_of(first)).filter(|known| !known.is_lost)?;
+        let tests = self.listed_for(run_of(first), batch);
+        self.runners.earlier.runs.entry(run_of(first)).and_modify(OfRun::end_urgency);
+        tests
+    }
+
+    fn listed_for(&self, run: u64, batch: &[Start]) -> Option<Vec<runner_protocol::EarlierTest>> {
+        let known = self.runners.earlier.runs.get(&run).filter(|known| !known.is_lost)?;
         let last = batch.iter().map(index_of).max()?;
         let describe = |test: &EarlierTest| runner_protocol::EarlierTest {
             item: test.item.clone(),
             index: test.index,
-            whole_group: if self.stays_whole(run_of(first), test.group) { test.group } else { 0 },
+            whole_group: if self.stays_whole(run, test.group) { test.group } else { 0 },
             wall_us: (!test.ended_process).then_some(test.wall_us),
         };
         Some(known.tests.iter().take_while(|test| test.index <= last).map(describe).collect())
@@ -166,6 +181,9 @@ impl Keeper {
         };
         let until_ms = *known.stalled_ms.get_or_insert(now_ms) + EARLIER_WAIT_MS_MAX;
         let skips_open = known.urgent_until_ms.unwrap_or(until_ms).min(until_ms) <= now_ms;
+        if skips_open && now_ms < until_ms {
+            known.skipped_from.get_or_insert(known.end);
+        }
         Some(ListEarlier { token, from: known.end, skips_open })
     }
 }
@@ -202,6 +220,13 @@ mod tests {
         assert!(!earlier.is_urgent(1));
         earlier.note_doubt(1, 0);
         assert!(earlier.is_urgent(1) && !earlier.is_urgent(2));
+    }
+
+    #[test]
+    fn later_check_asks_for_what_was_skipped() {
+        let mut known = OfRun { skipped_from: Some(2), ..after([list(0, 2, 1), list(2, 9, 1)]) };
+        known.end_urgency();
+        assert_eq!((known.tests.len(), known.bytes, known.lacks(1), known.lacks(2)), (2, 2, false, true));
     }
 
     #[test]
