@@ -166,6 +166,7 @@ class Checks:
     def note_start(self, entry: Entry, start_s: float) -> None:
         self.has_crashed_before = self.is_check_of_crash(entry)
         self.sequence.add(entry["item"])
+        self.sequence.board.begin(self.sequence.last)
         self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.gaps.note_start(entry.get("whole_group", 0))
         doubt = self.sequence.board.doubted[self.sequence.last]

@@ -91,7 +91,7 @@ class Repeater:
 
     def repeat(self, entry: Entry, before: list[tuple[str, pytest.Item]], item: pytest.Item | None) -> bool:
         """Leaves out the rest if that takes too long."""
-        runner, limit_s = self.runner, self.runner.checks.seconds_before(entry)
+        runner, sequence, limit_s = self.runner, self.runner.checks.sequence, self.runner.checks.seconds_before(entry)
         began, is_complete = _monotonic(), True
         self.watchdog.start(limit_s + limits.BEFORE_ONE_S, runner.words.descriptor)
         for (name, test), (next_name, following) in zip(before, [*before[1:], (entry["item"], item)]):
@@ -101,14 +101,15 @@ class Repeater:
             if entry.get("timeout_ms"):
                 own_s = max(entry["timeout_ms"] / 1000, limits.BEFORE_LIMIT_S_MIN)
                 self.watchdog.start(min(own_s, limits.BEFORE_ONE_S), runner.words.descriptor)
-            seconds = runner.checks.sequence.add(name)
+            sequence.add(name)
+            sequence.board.begin_repeat(sequence.last)
             runner.allure.hold()
             try:
                 runner.run_protocol(test, visits.next_item(runner, following, next_name))
             except runner.endings as ending:
                 runner.cut_short(test, ending)
                 is_complete = False
-            runner.checks.sequence.restore(name, seconds)
+            sequence.board.end_repeat(sequence.positions[name])
         runner.checks.times.repeated_s += _monotonic() - began
         self.watchdog.stop()
         return is_complete

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 # Of all columns.
-TEST_BYTES = 23
+TEST_BYTES = 27
 # Stays if the test ends its process.
 RUNNING = -1.0
 # In place of a keeper: the test has begun again without having ended. It may be what kills its keepers.
@@ -29,6 +29,16 @@ STOPPED = 16
 OF_GROUP, OF_FIXTURE = 1, 2
 # It has used a database or data file, so it is not repeated for the rest of its group.
 HAD_DATA = 4
+# Tests replace these.
+_getpid, _kill = os.getpid, os.kill
+
+
+def is_alive(pid: int) -> bool:
+    try:
+        _kill(pid, 0)
+    except OSError:
+        return False
+    return True
 
 
 class Scoreboard:
@@ -61,6 +71,8 @@ class Scoreboard:
         self.counted = memory[15 * count : 19 * count].cast("I")
         # The keeper under which it began last.
         self.keepers = memory[19 * count : 23 * count].cast("I")
+        # The process that repeats it, or has died of that. Several slots may repeat a test at once, so its duration stays.
+        self.repeaters = memory[23 * count : 27 * count].cast("i")
         # One value: the time for which retries have repeated their groups.
         self.retries_s = memory[-7:-3].cast("f")
         # Flags for the run: there is such a failure; a test has stopped its session out of order; a stop has counted.
@@ -81,15 +93,17 @@ class Scoreboard:
     def note(self, position: int, seconds: float) -> None:
         self.seconds[position] = max(seconds, 1e-6)
 
-    def begin(self, position: int) -> float:
-        """Returns what was noted before."""
-        before, self.seconds[position] = self.seconds[position], RUNNING
-        self.keepers[position] = TWICE if before == RUNNING else self.keeper
-        return before
+    def begin(self, position: int) -> None:
+        self.keepers[position] = TWICE if self.is_unfinished(position) else self.keeper
+        self.seconds[position], self.repeaters[position] = RUNNING, 0
 
-    def restore(self, position: int, seconds: float) -> None:
-        """Undoes `begin` for a repeated test, which has not ended its process."""
-        self.seconds[position], self.keepers[position] = seconds, 0
+    def begin_repeat(self, position: int) -> None:
+        """A repeated test does not become a part of the run."""
+        self.keepers[position] = TWICE if self.is_unfinished(position) else self.keeper
+        self.repeaters[position] = _getpid()
+
+    def end_repeat(self, position: int) -> None:
+        self.keepers[position] = self.repeaters[position] = 0
 
     def note_failure(self, position: int) -> None:
         self.failed[position] = self.has_failures[0] = 1
@@ -104,9 +118,14 @@ class Scoreboard:
         """Also true if it has ended its process."""
         return self.seconds[position] == RUNNING
 
+    def is_unfinished(self, position: int) -> bool:
+        """Whether it has begun and not ended. A repetition counts only once its process is gone."""
+        pid = self.repeaters[position]
+        return not is_alive(pid) if pid else self.is_running(position)
+
     def may_end_process(self, position: int) -> bool:
         """False for a test that was only killed with an earlier keeper or its worker, once."""
-        return self.is_running(position) and self.keepers[position] in (self.keeper, TWICE)
+        return self.is_unfinished(position) and self.keepers[position] in (self.keeper, TWICE)
 
     def have_ended_before(self, position: int) -> bool:
         return min(self.seconds[:position], default=1) > 0

@@ -60,8 +60,8 @@ class Sequence:
             files.setdefault(file_of(name), []).append(position)
         return files
 
-    def add(self, name: str) -> float:
-        """The test begins. Returns how long it took before, or 0."""
+    def add(self, name: str) -> None:
+        """The test begins in this process."""
         self.last = self.positions[name]
         if name not in self.ran:
             self.ran.add(name)
@@ -69,7 +69,6 @@ class Sequence:
             self.ran_by_file[file] = self.ran_by_file.get(file, 0) + 1
             self.highest_by_file[file] = max(self.highest_by_file.get(file, -1), self.last)
             self.highest = max(self.highest, self.last)
-        return self.board.begin(self.last)
 
     def note_no_fixtures(self, name: str) -> None:
         """The test is about to begin, and nothing is set up."""
@@ -93,10 +92,6 @@ class Sequence:
 
     def took(self, name: str, seconds: float) -> None:
         self.board.note(self.positions[name], seconds)
-
-    def restore(self, name: str, seconds: float) -> None:
-        """A repeated test has ended. It does not become a part of the run by that."""
-        self.board.restore(self.positions[name], seconds)
 
     def note_elsewhere(self, name: str, whole_group: int, wall_us: int | None) -> None:
         """A test has run on another worker. Without a duration, it has ended its process there."""

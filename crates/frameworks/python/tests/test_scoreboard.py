@@ -1,6 +1,7 @@
 """Tests the sums by which runners decide how many tests a check repeats."""
 
 import importlib
+import os
 import random
 
 import pytest
@@ -37,7 +38,33 @@ def test_only_a_first_death_with_its_keeper_is_not_held_against_a_test(scoreboar
         board.share(tmp_path, keeper)
     first.begin(0)
     assert [board.may_end_process(0) for board in boards] == [True, False, False]
-    second.restore(0, second.begin(0))
+    second.begin_repeat(0)
+    second.end_repeat(0)
     assert third.is_running(0) and not third.may_end_process(0)
     second.begin(0)
     assert third.may_end_process(0)
+
+
+def test_two_slots_may_repeat_a_test_at_once(scoreboard, tmp_path):
+    one, other = boards = [scoreboard.Scoreboard(1) for _ in range(2)]
+    for board in boards:
+        board.share(tmp_path, 7)
+    one.note(0, 0.5)
+    for step in (one.begin_repeat, other.begin_repeat, one.end_repeat, other.end_repeat):
+        step(0)
+        assert other.seconds[0] == 0.5 and not other.may_end_process(0)
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_death_in_a_repetition_is_held_against_the_test(scoreboard, tmp_path):
+    board = scoreboard.Scoreboard(1)
+    board.share(tmp_path, 7)
+    board.note(0, 0.5)
+    if not (child := os.fork()):
+        board.begin_repeat(0)
+        os._exit(0)
+    os.waitpid(child, 0)
+    assert board.may_end_process(0)
+    board.begin(0)
+    board.note(0, 0.5)
+    assert not board.may_end_process(0)
