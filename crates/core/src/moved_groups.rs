@@ -24,20 +24,11 @@ pub(crate) fn to_repeat(run: &Run, index: u32, task: &Task, worker: &str) -> Vec
     let (mut tests, mut bytes, mut took_us) = (Vec::new(), 0, 0u64);
     let mut later_has_ended = false;
     for (index, other) in members_before(run, index, task) {
-        if !later_has_ended && has_named_the_rest(other) {
-            // It may run as a check, or get its result from the lost worker. A runner that has run it leaves it out.
-            let item = other.spec().item;
-            tests.extend(may_repeat(other, task).then_some(EarlierTest {
-                item,
-                index,
-                group,
-                ..EarlierTest::default()
-            }));
-            break;
-        }
-        // A failure that waits for its check has no report, but it has run if a later test has.
-        let unreported = (later_has_ended && other.result().is_none()).then_some((0, false));
-        let Some((wall_us, false)) = other.attempts().iter().rev().find_map(ending).or(unreported) else { continue };
+        // A lost test may run as a check, or get its result from its worker. A failure that waits for its check has no
+        // report either. A runner that has run such a test leaves it out.
+        let is_unreported = was_taken_back(other) || (later_has_ended && other.result().is_none());
+        let ended = other.attempts().iter().rev().find_map(ending);
+        let Some((wall_us, false)) = ended.or_else(|| is_unreported.then_some((0, false))) else { continue };
         later_has_ended = true;
         let item = other.spec().item;
         bytes += item.len();
@@ -48,6 +39,9 @@ pub(crate) fn to_repeat(run: &Run, index: u32, task: &Task, worker: &str) -> Vec
             took_us += wall_us;
             tests.push(EarlierTest { item, index, group, wall_us, ended_process: false });
         }
+        if has_named_the_rest(other) {
+            break;
+        }
     }
     tests
 }
@@ -56,14 +50,15 @@ fn was_taken_back(task: &Task) -> bool {
     was_lost(task) || (task.returned() > 0 && task.attempts().is_empty())
 }
 
-/// A drained worker may have had no lease for the rest of its group.
+/// A drained or lost worker may have had no lease for the rest of its group.
 fn follows_other_worker(run: &Run, index: u32, task: &Task, worker: &str) -> bool {
     let Some(before) = index.checked_sub(1).and_then(|index| run.task(index)) else { return false };
     if before.group() != task.group() {
         return has_left_group_of(before, task) && first_failure(before).is_some_and(|first| first.worker != worker);
     }
     let attempts = before.attempts();
-    before.result().is_some() && !attempts.is_empty() && attempts.iter().all(|attempt| attempt.worker != worker)
+    let has_run_elsewhere = !attempts.is_empty() && attempts.iter().all(|attempt| attempt.worker != worker);
+    was_lost(before) || (before.result().is_some() && has_run_elsewhere)
 }
 
 fn first_failure(task: &Task) -> Option<&Attempt> {

@@ -168,7 +168,7 @@ impl Keeper {
         let paths: Vec<(String, String)> =
             batch.iter().map(|start| paths_of(start, &self.options.metrics_dir)).collect();
         make_output_directories(&paths);
-        let mut last_group = 0;
+        let mut last: Option<&Start> = None;
         let items: Vec<Item> = batch
             .iter()
             .zip(paths)
@@ -176,7 +176,7 @@ impl Keeper {
             .map(|((start, (output, metrics)), whole_group)| {
                 let catches_up = runner.catch_up.tokens.contains(&start.token);
                 let in_order = catches_up || self.runners.doubtful.contains_key(&(run, start.token));
-                let begins_group = !in_order && std::mem::replace(&mut last_group, start.group) != start.group;
+                let previous = last.replace(start).filter(|previous| previous.group == start.group);
                 Item {
                     token: start.token,
                     item: start.item.clone(),
@@ -187,8 +187,8 @@ impl Keeper {
                     catches_up,
                     earlier_files: if start.needs_more { start.earlier_files.clone() } else { Vec::new() },
                     earlier: earlier.take(),
-                    group_before: if begins_group { self.runners.moved_groups.before(start) } else { Vec::new() },
-                    group_was_cut: begins_group && self.runners.moved_groups.was_cut(start),
+                    group_before: if in_order { Vec::new() } else { self.runners.moved_groups.before(start, previous) },
+                    group_was_cut: !in_order && previous.is_none() && self.runners.moved_groups.was_cut(start),
                     killed: if in_order { self.runners.killed.to_repeat(run) } else { Vec::new() },
                     wide,
                     whole_group,

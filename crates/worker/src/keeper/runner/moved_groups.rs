@@ -19,8 +19,11 @@ pub(super) struct MovedGroups {
 }
 
 impl MovedGroups {
-    /// Returns the tests to repeat before this one.
-    pub(super) fn before(&self, start: &Start) -> Vec<runner_protocol::EarlierTest> {
+    /// Returns the tests to repeat before this one. Of a group that `previous` in the same batch has begun, these are
+    /// the tests between the two.
+    pub(super) fn before(&self, start: &Start, previous: Option<&Start>) -> Vec<runner_protocol::EarlierTest> {
+        let end = index_of(start);
+        let from = previous.map_or(0, |previous| (index_of(previous) + 1).min(end));
         let tests = self.named.get(&(run_of(start), start.group)).into_iter();
         let describe = |test: &EarlierTest| runner_protocol::EarlierTest {
             item: test.item.clone(),
@@ -28,7 +31,7 @@ impl MovedGroups {
             whole_group: test.group,
             wall_us: Some(test.wall_us),
         };
-        tests.flat_map(|tests| tests.range(..index_of(start))).map(|(_, test)| describe(test)).collect()
+        tests.flat_map(|tests| tests.range(from..end)).map(|(_, test)| describe(test)).collect()
     }
 
     pub(super) fn was_cut(&self, start: &Start) -> bool {
@@ -66,5 +69,24 @@ impl Keeper {
             let known = self.runners.moved_groups.named.entry((run_of(start), start.group)).or_default();
             known.extend(tests.into_iter().map(|test| (test.index, test)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_proto::v1::TaskRef;
+
+    use super::*;
+
+    #[test]
+    fn gap_in_a_batch_is_filled() {
+        let named = (0..6).map(|index| (index, EarlierTest { index, ..EarlierTest::default() })).collect();
+        let groups = MovedGroups { named: [((1, 7), named)].into(), ..MovedGroups::default() };
+        let [second, fifth] =
+            [1, 4].map(|index| Start { task: Some(TaskRef { run: 1, index }), group: 7, ..Start::default() });
+        let before = |start, previous| Vec::from_iter(groups.before(start, previous).iter().map(|test| test.index));
+        assert_eq!(before(&second, None), [0]);
+        assert_eq!(before(&fifth, Some(&second)), [2, 3]);
+        assert!(before(&second, Some(&fifth)).is_empty());
     }
 }
