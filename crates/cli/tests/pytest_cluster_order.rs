@@ -171,7 +171,7 @@ class TestCart:
 }
 
 /// Kills all workers while the failure of a test with this body waits for its check. A new worker ends the run.
-fn lose_before_check(check: &str) -> Option<Done> {
+fn lose_before_check(first: (&str, &str), progress: &str, check: &str) -> Option<Done> {
     let body = format!(
         "pass
 pytestmark = pytest.mark.xdist_group('b')
@@ -183,9 +183,9 @@ def test_waits():
     let python = crate::support::python::python()?;
     let sandbox = Sandbox::new();
     let nodes = Nodes::start(&sandbox, 1);
-    let workers = spread(&sandbox, &nodes, &[FILLS, ("b", &body)]);
+    let workers = spread(&sandbox, &nodes, &[first, ("b", &body)]);
     let run = start_project(&sandbox, &nodes, python, "");
-    run.until_stdout(|shown| shown.contains("3 of 5 · 1 to check"));
+    run.until_stdout(|shown| shown.contains(&format!("{progress} · 1 to check")));
     workers.into_iter().for_each(|worker| drop(worker.kill()));
     crate::support::until(|| nodes.leased(&sandbox) == 0, || "the tests of killed workers to be lost".to_owned());
     sandbox.write("checked", "");
@@ -195,12 +195,19 @@ def test_waits():
 
 #[test]
 fn lost_check_does_not_hide_a_failure() {
-    let Some(done) = lose_before_check("assert 'ink' not in stock()") else { return };
+    let Some(done) = lose_before_check(FILLS, "3 of 5", "assert 'ink' not in stock()") else { return };
     done.exits(1).says("5 selected = 4 passed + 1 failed");
 }
 
 #[test]
 fn lost_check_repeats_the_files_of_other_workers() {
-    let Some(done) = lose_before_check("assert 'pen' in stock()") else { return };
+    let Some(done) = lose_before_check(FILLS, "3 of 5", "assert 'pen' in stock()") else { return };
+    done.exits(0).says("5 selected = 5 passed");
+}
+
+#[test]
+fn lost_check_awaits_the_earlier_tests() {
+    let fills = ("a", "while not os.path.exists(checked): time.sleep(0.01)\n    stock().append('pen')");
+    let Some(done) = lose_before_check(fills, "2 of 5", "assert 'pen' in stock()") else { return };
     done.exits(0).says("5 selected = 5 passed");
 }

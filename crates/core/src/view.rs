@@ -162,6 +162,7 @@ pub fn lease(state: &State, at: TaskRef, was_doubtful: bool) -> Option<LeaseMess
         has_locks: spec.exclusive || !spec.locks.is_empty(),
         confirms,
         has_crashed: confirms && task.attempts().last().is_some_and(company::is_own_crash),
+        has_lost_check,
         last_failure,
         company,
         earlier_files: files(Ran::OnItsWorker),

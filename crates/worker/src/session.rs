@@ -312,6 +312,7 @@ impl<'a> Session<'a> {
             group_before: lease.group_before,
             needs_more: false,
             has_crashed: lease.has_crashed,
+            has_lost_check: lease.has_lost_check,
             last_failure: lease.last_failure,
             has_locks: lease.has_locks,
             has_amounts: !lease.holds.is_empty(),

@@ -32,6 +32,7 @@ impl Keeper {
                     self.check_in_order(&mut start);
                 }
                 self.check_retry_of_crash(&mut start);
+                self.share_lost_check(&mut start);
                 self.wait_for_slot(start, false);
             }
             keeper_request::Kind::Stop(stop) => self.stop(now, &stop)?,

@@ -110,6 +110,14 @@ impl Keeper {
         self.has_other_workers(run) && self.checks_order(run)
     }
 
+    /// Lets the check that a lost worker owed wait for the earlier tests. Its lease names only files that have passed.
+    pub(in super::super) fn share_lost_check(&mut self, start: &mut Start) {
+        if start.has_lost_check && self.repeats_other_workers(run_of(start)) {
+            start.earlier_files.append(&mut start.files_elsewhere);
+            self.check_death(start);
+        }
+    }
+
     /// Returns true if the shared check of this test must wait for the coordinator.
     pub(super) fn lacks_earlier_tests(&self, start: &Start) -> bool {
         let known = self.runners.earlier.runs.get(&run_of(start));
