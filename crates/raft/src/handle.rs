@@ -31,6 +31,7 @@ use crate::peer::bootstrap::Formation;
 use crate::peer::local_node::LocalNode;
 use crate::peer::{Dialled, PeerStream, server};
 use crate::reads::{self, ReadError, Reads};
+use crate::runtime::Moment;
 use crate::state_machine::{Marked, Raft, Shared};
 use crate::type_config::{EntryBytes, TypeConfig, position};
 use crate::wal::Wal;
@@ -440,7 +441,12 @@ fn has_quorum(raft: &Raft) -> bool {
 /// Reports changes of leadership. When the core ends, records the reason. This task is aborted before a shutdown.
 async fn tell_leadership(raft: Raft, me: Arc<LocalNode>, failure: Failure, told: watch::Sender<Leadership>) {
     let mut servers = raft.server_metrics();
+    // Time at which a majority last heard from this node. While it leads, it hears no other leader.
+    let mut led_at: Option<Moment> = None;
     loop {
+        if told.borrow().is_leader {
+            led_at = led_at.max(raft.metrics().borrow_watched().last_quorum_acked.map(|at| *at));
+        }
         let mut now = leadership_of(&raft);
         let leads = servers.borrow_watched().state == ServerState::Leader;
         now.is_leader = leads && applied_own_term(&raft) && has_quorum(&raft);
@@ -449,7 +455,7 @@ async fn tell_leadership(raft: Raft, me: Arc<LocalNode>, failure: Failure, told:
             let led = told.borrow();
             (now.interregnum, now.handed_over) = match led.is_leader && led.term == now.term {
                 true => (led.interregnum, led.handed_over),
-                false => (me.silence(), me.was_handed(now.term)),
+                false => (me.silence().map(|gap| led_at.map_or(gap, |at| gap.min(at.ago()))), me.was_handed(now.term)),
             };
         }
         told.send_if_modified(|last| std::mem::replace(last, now.clone()) != now);

@@ -14,6 +14,8 @@ mod net;
 mod planted;
 #[path = "replication/probes.rs"]
 mod probes;
+#[path = "replication/second_reign.rs"]
+mod second_reign;
 
 use std::time::Duration;
 
