@@ -20,6 +20,7 @@ GROUP = "for _ in range(20): pandas.DataFrame({'a': numpy.arange(10_000) % 7, 'b
 SUITES = {
     "numpy-short": ("numpy", 200, SOLVE.format(50)),
     "numpy-long": ("numpy", 4, SOLVE.format(2500)),
+    "numpy-large": ("numpy", 100, "(numpy.ones(20_000_000) * 2).sum()"),
     "scikit-learn": ("numpy, sklearn.ensemble", 100, FIT),
     "pandas": ("numpy, pandas", 200, GROUP),
 }

@@ -5,6 +5,7 @@ mod cmd;
 mod environment;
 mod exit_code;
 mod host;
+mod huge_pages;
 mod limits;
 mod log_rotation;
 mod logging;
@@ -36,6 +37,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const RUNTIME_THREADS: usize = 2;
 
 fn main() -> ExitCode {
+    huge_pages::restore();
     spawning::say_when_threads_run_out();
     // These commands run first, because they need a single thread and their arguments are not written by people.
     let mut words = std::env::args_os();

@@ -15,6 +15,7 @@ mod go;
 mod go_growing;
 mod hosts;
 mod identity;
+mod inherited;
 mod interrupt;
 mod lost_sessions;
 mod maintenance;
