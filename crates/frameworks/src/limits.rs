@@ -37,6 +37,8 @@ pub const LIST_BYTES_MAX: u64 = 256 << 20;
 pub(crate) const DOC_SOURCE_BYTES_MAX: u64 = 16 << 20;
 /// Size of the descriptions of test programs above which their runner gets the variables that they have in common.
 pub(crate) const PROGRAMS_PLAIN_BYTES_MAX: usize = 256 << 10;
+/// Memory of the machine from which the `go` command may let its heap grow further.
+pub(crate) const GO_GC_MEMORY_BYTES_MIN: u64 = 6 << 30;
 /// Maximum time for Go to exit after it is told to stop.
 pub const STOP_GRACE: Duration = Duration::from_secs(5);
 

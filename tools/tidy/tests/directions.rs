@@ -14,7 +14,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("machine", &[]),
     ("report", &["proto", "core"]),
     ("coordinator", &["backup", "raft", "core", "proto", "identity", "machine", "report"]),
-    ("frameworks", &["proto", "input"]),
+    ("frameworks", &["proto", "input", "machine"]),
     ("runner", &["frameworks"]),
     ("worker", &["core", "proto", "input", "frameworks", "machine"]),
     ("client", &["proto", "identity"]),

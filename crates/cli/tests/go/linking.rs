@@ -115,3 +115,20 @@ fn own_toolexec_still_starts_the_linker() {
     run_with(&module, ("GOENV", settings.to_str().expect("text")), &[]).says("got one aown.");
     module.muster(&["run", "./p"]).says("got one a.");
 }
+
+#[test]
+fn tools_and_tests_keep_the_users_gogc() {
+    let Some(module) = module() else { return };
+    module
+        .sandbox
+        .write("lib/lib.go", "package lib\nimport \"os\"\nfunc Value() string { return os.Getenv(\"GOGC\") }");
+    let wrapper = module.sandbox.write("wrapper", "#!/bin/sh\necho \"$GOGC.\" >>\"$0.log\"\nexec \"$@\"\n");
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).expect("it is ours");
+    let flag = format!("-toolexec={}", wrapper.display());
+    run_with(&module, ("GOGC", "70"), &[]).says("got 70.");
+    run_with(&module, ("GOFLAGS", &flag), &[]).says("got .");
+    run_with(&module, ("GOFLAGS", ""), &[&flag]).says("got .");
+    let mut seen = module.sandbox.lines("wrapper.log");
+    seen.dedup();
+    assert_eq!(seen, ["."]);
+}

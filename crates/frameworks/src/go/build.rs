@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use super::arguments::Arguments;
 use super::profile::Profile;
-use super::{link, settings};
+use super::{gc, link, settings};
 use crate::go::request::{GoError, Request};
 use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
 use crate::process;
@@ -33,7 +33,12 @@ pub(super) fn command(request: &Request<'_>, profile: Option<&Profile>) -> Resul
         &format!("{muster} {word}"),
     ]);
     // The user's own `-toolexec` comes later, and replaces this one.
-    command.args(link::flag(&muster).filter(|_| !flags.iter().any(|flag| flag == "-a")));
+    let is_tuned = gc::may_tune(flags.iter().chain(own));
+    if let Some(flag) = link::flag(&muster, if is_tuned { gc::UNDO } else { "" })
+        && !flags.iter().any(|flag| flag == "-a")
+    {
+        command.arg(flag).envs(is_tuned.then_some((gc::VARIABLE, gc::PERCENT)));
+    }
     // Any count keeps Go from using cached results.
     command.args(settings::flag_value("count").is_none().then_some("-count=1"));
     command.args(profile.map(Profile::flag));

@@ -15,6 +15,7 @@ use super::arguments::{Arguments, first_argument, with_joined_values};
 use super::build::{self};
 use super::cover::{self, CoverDir};
 use super::files::room;
+use super::gc;
 use super::listing;
 use super::names;
 use super::profile::Profile;
@@ -132,6 +133,7 @@ impl<'a> Packages<'a> {
 
     /// Lists the tests of a package, and reports them.
     fn add(&self, mut start: Start) -> io::Result<()> {
+        gc::undo(&mut start);
         start.args = with_joined_values(start.args);
         let covers = self.request.arguments.covers;
         let selection = Arguments { wrapper: self.wrapper().to_vec(), covers, ..Arguments::of_program(&start.args) };

@@ -30,12 +30,13 @@ const KEY: &str = "key";
 /// The mode that Go's linker asks for.
 const PROGRAM_MODE: u32 = 0o775;
 
-/// Returns the `-toolexec` flag for the quoted path of muster, or `None` on a machine without a shell.
-pub(super) fn flag(muster: &str) -> Option<String> {
+/// Returns the `-toolexec` flag for the quoted path of muster, or `None` on a machine without a shell. The shell runs
+/// the commands in `first` before each tool.
+pub(super) fn flag(muster: &str, first: &str) -> Option<String> {
     // Go starts thousands of other tools, and a shell passes them on in a fifth of muster's time.
     let script =
         format!(r#"case $1:$2:$GOFLAGS in */link:-o:*|*-toolexec=*) exec "$0" {COMMAND} "$@";; esac; exec "$@""#);
-    Path::new(SHELL).exists().then(|| format!("-toolexec={SHELL} -c '{script}' {muster}"))
+    Path::new(SHELL).exists().then(|| format!("-toolexec={SHELL} -c '{first}{script}' {muster}"))
 }
 
 /// Runs in place of one of Go's tools. `words` are its path and its arguments.

@@ -13,6 +13,7 @@ pub mod cover;
 pub mod detect;
 mod exec;
 mod files;
+mod gc;
 pub mod link;
 mod listing;
 mod names;
