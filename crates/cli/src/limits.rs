@@ -139,6 +139,8 @@ pub(crate) const SKIP_REASONS_SHOWN_MAX: usize = 5;
 pub(crate) const GROWING_SILENT_MAX: Duration = Duration::from_secs(300);
 /// Number of messages from a build that can wait for the run.
 pub(crate) const GROWING_NEWS_MAX: usize = 64;
+/// Size of the commands of a run's doc tests that are compiled ahead. They must fit into one message to the keeper.
+pub(crate) const COMPILE_AHEAD_BYTES_MAX: usize = 4 << 20;
 /// Number of collections of Go tests whose programs are kept, including the newest.
 pub(crate) const GO_COLLECTIONS_KEPT_MAX: usize = 3;
 

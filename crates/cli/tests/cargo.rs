@@ -1,5 +1,6 @@
 //! Tests `muster run` on cargo projects.
 
+mod compile_ahead;
 mod doc_tests;
 mod large;
 mod output;

@@ -36,6 +36,10 @@ pub const BATCH_PLUGIN: &str = "batch";
 /// tests will belong, a directory for a socket, and the command that starts the framework.
 pub const LIST_WORD: &str = "list";
 
+/// First argument that makes muster's own runner compile doc tests ahead. The command of `rustdoc` follows. The tests run
+/// after a byte on standard input.
+pub const COMPILE_AHEAD_WORD: &str = "compile-ahead";
+
 pub use error::{LineProblem, ListError};
 pub use muster_input::printable;
 pub use split::SplitError;

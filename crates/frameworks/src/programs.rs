@@ -1,5 +1,6 @@
 //! Tests in test programs: the result of a listing for cargo, Go or an adapter, and the tasks for it.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use muster_proto::Message;
@@ -28,6 +29,8 @@ pub struct Listing {
     /// Set if tests and wholes begin in the order of the programs, even if history knows their durations. Holds the
     /// number of programs before each whole.
     pub in_order: Option<Vec<usize>>,
+    /// Names of the doc tests that may be compiled before their turn.
+    pub compiled_ahead: BTreeSet<String>,
 }
 
 /// A test of a program.

@@ -4,11 +4,12 @@
 //! what a batch means: [`libtest`] is Rust's test harness, [`go`] is Go's, and [`adapter`] is any framework that a
 //! project describes. The process has one thread, and perhaps one for a [`relay`]. The keeper may kill it at any time
 //! with everything that it started; nothing that it holds is needed afterwards. [`lister`] is a similar process that
-//! lists tests and runs none.
+//! lists tests and runs none, and [`compile_ahead`] one that holds doc tests back.
 
 mod adapter;
 mod child;
 mod company;
+mod compile_ahead;
 mod go;
 mod libtest;
 mod limits;
@@ -30,24 +31,23 @@ mod watch;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use muster_frameworks::LIST_WORD;
+use muster_frameworks::{COMPILE_AHEAD_WORD, LIST_WORD};
 
 /// Exit code of a broken runner, as defined by the protocol.
 const BROKEN: u8 = 70;
 
-/// Runs until the keeper ends it or disconnects. Lists tests instead if the first of `words` asks for that.
+/// Runs until the keeper ends it or disconnects. The first of `words` may ask for another job.
 pub fn main(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let mut words = words.into_iter();
-    if words.next().is_some_and(|word| word == LIST_WORD) {
-        return lister::main(words);
-    }
-    match main_loop::run() {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            complain(&error.to_string());
-            ExitCode::from(BROKEN)
-        }
-    }
+    let ended = match words.next().as_ref().and_then(|word| word.to_str()) {
+        Some(LIST_WORD) => return lister::main(words),
+        Some(COMPILE_AHEAD_WORD) => compile_ahead::run(words),
+        _ => main_loop::run().map(|()| ExitCode::SUCCESS),
+    };
+    ended.unwrap_or_else(|error| {
+        complain(&error.to_string());
+        ExitCode::from(BROKEN)
+    })
 }
 
 /// Prints a message on standard error. The keeper shows it with the other output of this run's runners.

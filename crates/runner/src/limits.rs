@@ -10,6 +10,8 @@ pub(crate) const BATCH_ITEMS_MAX: u32 = 65_536;
 pub(crate) const READ_BYTES: usize = 64 << 10;
 /// Size of a pipe to which test programs print.
 pub(crate) const WRITES_PIPE_BYTES: usize = 1 << 20;
+/// Number of files and directories of a package above which its doc tests are not compiled ahead.
+pub(crate) const PACKAGE_ENTRIES_MAX: usize = 20_000;
 /// Pause after a program has printed a little, so that more is copied at once.
 pub(crate) const RELAY_PAUSE: Duration = Duration::from_micros(100);
 /// Size from which there is no such pause, because the pipe could fill up.

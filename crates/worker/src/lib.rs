@@ -25,7 +25,7 @@ mod workspace;
 use std::ffi::OsString;
 
 use muster_proto::layout::DataDir;
-use muster_proto::v1::{KeyValue, Prepare, Resource, RunnersEnded};
+use muster_proto::v1::{CompileAhead, KeyValue, Prepare, Resource, RunnersEnded};
 use tokio::sync::oneshot;
 use tonic::metadata::{Ascii, MetadataValue};
 
@@ -92,6 +92,8 @@ pub enum Control {
         /// longer be known.
         ended: oneshot::Sender<RunnersEnded>,
     },
+    /// Compile the doc tests of a run that will be opened soon.
+    CompileAhead(Box<CompileAhead>),
     /// Accept no new leases, return those that have not started, let running attempts end, and then return.
     Retire,
     /// Answer at once, to show that the main loop runs.

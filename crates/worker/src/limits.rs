@@ -188,6 +188,8 @@ pub(crate) const INTERRUPT_FOR_CHECK_MS: u64 = 2_000;
 pub(crate) const SUITE_TURN_MS: u64 = 2_000;
 /// Cost of a cut that divides a group, as an equal amount of badly divided work. The group's fixtures are made twice.
 pub(crate) const STRETCH_CUT_US: u64 = 5_000;
+/// Time in which a rustdoc that is no longer needed can end by itself, and so remove its temporary files.
+pub(crate) const COMPILE_AHEAD_END_MS: u64 = 300;
 /// Maximum time that a runner may take to tear down shared fixtures.
 pub(crate) const RUNNER_STOP_MS_MAX: u64 = 300_000;
 /// Maximum time that a template may take for the end of its framework.

@@ -7,9 +7,8 @@ use std::time::{Duration, SystemTime};
 use muster_core::agent::{Action, Agent, Input};
 use muster_proto::resource::{GPU, amount_of};
 use muster_proto::v1::{
-    Acknowledge, EndRunners, KeeperExited, Lease, ListEarlier, NoEarlierTests, Prepare, ProcessIdentity,
-    RegisterWorker, RunContext, Start, Stop, StopCause, coordinator_message, keeper_event, keeper_request,
-    worker_message,
+    Acknowledge, EndRunners, KeeperExited, Lease, ListEarlier, NoEarlierTests, ProcessIdentity, RegisterWorker,
+    RunContext, Start, Stop, StopCause, coordinator_message, keeper_event, keeper_request, worker_message,
 };
 use tokio::task::JoinHandle;
 
@@ -81,8 +80,8 @@ pub(crate) struct Session<'a> {
     pub(crate) outputs: OutputReads,
     /// Longest grace period of any attempt so far.
     pub(crate) grace_ms_max: u64,
-    /// Requests to load a runner that arrived before the keeper was started.
-    to_prepare: Vec<Prepare>,
+    /// Requests to prepare a run that arrived before the keeper was started.
+    to_prepare: Vec<keeper_request::Kind>,
     /// Channels to notify when a prepared runner ends, by run id.
     prepared: BTreeMap<String, Prepared>,
     owed_ends: OwedEnds,
@@ -225,8 +224,8 @@ impl<'a> Session<'a> {
         for context in known {
             self.request(context);
         }
-        for prepare in std::mem::take(&mut self.to_prepare) {
-            self.request(keeper_request::Kind::Prepare(prepare));
+        for request in std::mem::take(&mut self.to_prepare) {
+            self.request(request);
         }
         self.feed(Input::KeeperReady);
         Ok(())
@@ -254,11 +253,11 @@ impl<'a> Session<'a> {
                     self.prepared.insert(context.run_id.clone(), Prepared { run: 0, ended });
                 }
                 self.feed(Input::Prepares);
-                if self.keeper.is_some() {
-                    self.request(keeper_request::Kind::Prepare(*prepare));
-                } else {
-                    self.to_prepare.push(*prepare);
-                }
+                self.prepare(keeper_request::Kind::Prepare(*prepare));
+            }
+            Control::CompileAhead(mut ahead) => {
+                ahead.context.iter_mut().for_each(|context| self.fill_in_plugin(context));
+                self.prepare(keeper_request::Kind::CompileAhead(*ahead));
             }
             // The sender may have stopped waiting.
             Control::Ping(answer) => _ = answer.send(()),
@@ -267,6 +266,11 @@ impl<'a> Session<'a> {
                 self.request(keeper_request::Kind::EndRunners(EndRunners { run_id }));
             }
         }
+    }
+
+    /// Sends a request to the keeper, as soon as there is one.
+    fn prepare(&mut self, request: keeper_request::Kind) {
+        if self.keeper.is_some() { self.request(request) } else { self.to_prepare.push(request) }
     }
 
     /// Tells the keeper about a run.

@@ -62,12 +62,13 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
         selected.tasks.extend(growing.rest().await?);
     }
     choose(draft, &source, &mut selected, &mut rules).await?;
-    let Selected { mut tasks, mut headline, more, built, needed, imported, mut written, .. } = selected;
+    let Selected { mut tasks, mut headline, more, built, needed, imported, mut written, compiled_ahead, .. } = selected;
     // A revision may differ from the files here, and a worker that lists the tests could name any path.
     written.retain(|_| draft.sends_files());
     match existing {
         None => {
             draft.send_files(workspace::Extra { built: [built, needed].concat(), imported }).await?;
+            programs::compile_ahead::begin(draft, &tasks, &compiled_ahead).await?;
             draft.conceal_environment().await?;
         }
         Some((mut reader, run)) => {

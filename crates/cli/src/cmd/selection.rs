@@ -43,6 +43,8 @@ pub(crate) struct Selected {
     pub(crate) imported: Vec<PathBuf>,
     /// Files and directories of the project that the user has told the tests to write.
     pub(crate) written: Vec<PathBuf>,
+    /// Names of the doc tests that may be compiled before their turn.
+    pub(crate) compiled_ahead: BTreeSet<String>,
 }
 
 /// Lists the tasks that the arguments select. Also returns a description for listings, such as `--cmds jobs.txt`.

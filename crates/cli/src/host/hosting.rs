@@ -11,7 +11,7 @@ use muster_coordinator::{Config, Coordinator, LocalRecovery, ServeError};
 use muster_core::limits::SESSION_LEASES_MAX;
 use muster_core::state::Run;
 use muster_proto::layout::DataDir;
-use muster_proto::v1::{AttemptReport, Prepare, ProcessIdentity, RunnersEnded};
+use muster_proto::v1::{AttemptReport, CompileAhead, Prepare, ProcessIdentity, RunnersEnded};
 use muster_raft::{RaftHandle, RaftOptions, RealDisk};
 use muster_worker::{Control, Liveness, WorkerConfig};
 use tokio::sync::{OnceCell, mpsc, oneshot, watch};
@@ -143,6 +143,13 @@ impl Host {
         let (ended, has_ended) = oneshot::channel();
         self.worker.as_ref()?.ask(Control::Prepare { prepare: Box::new(prepare), ended }).await;
         Some(has_ended)
+    }
+
+    /// Has the worker compile doc tests before their turn.
+    pub(crate) async fn compile_ahead(&self, request: CompileAhead) {
+        if let Some(worker) = &self.worker {
+            worker.ask(Control::CompileAhead(Box::new(request))).await;
+        }
     }
 
     /// Has the worker end the runners of a run cleanly.

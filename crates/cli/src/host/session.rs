@@ -6,7 +6,7 @@ use std::sync::Mutex;
 
 use futures::future::BoxFuture;
 use muster_client::{Client, ClientError, Connector};
-use muster_proto::v1::{Prepare, RunnersEnded};
+use muster_proto::v1::{CompileAhead, Prepare, RunnersEnded};
 use muster_report::plural::counted;
 use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot, watch};
 
@@ -193,6 +193,13 @@ impl Session {
         match &*self.role.lock().await {
             Role::Hosting(host) => host.prepare(prepare).await,
             _ => None,
+        }
+    }
+
+    /// Has the worker of this process compile doc tests before their turn. Does nothing if another process hosts.
+    pub(crate) async fn compile_ahead(&self, request: CompileAhead) {
+        if let Role::Hosting(host) = &*self.role.lock().await {
+            host.compile_ahead(request).await;
         }
     }
 

@@ -15,20 +15,18 @@ use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 use super::arguments::Arguments;
 use super::artifacts::{self, Artifacts, METADATA_END};
 use super::capture::{self, REAL_RUSTDOC_VARIABLE, RUSTDOC, Start};
+use super::compile_ahead::is_safe_ahead;
 use super::config::{Config, variable_for};
 use super::doc_examples::{has_no_examples, one_slot};
 use super::harness_words::{Words, kept};
 use super::listing::{ListCommand, list_all};
 use super::manifest::{Harness, harness_of};
-use super::user_runner::{Runners, Targets, runner_key};
+use super::user_runner::{RUNTOOL, RUNTOOL_ARG, Runners, Targets, runner_key};
 use crate::process::side_by_side;
 use crate::programs::{Listing, Test, Whole, program_name, variable, whole_group};
 
 /// End of the name of a task that has the doc tests of a package.
 pub const DOC_TESTS: &str = " doc-tests";
-/// Options of rustdoc: the program that starts the tests, and an argument for that program.
-const RUNTOOL: &str = "--test-runtool";
-const RUNTOOL_ARG: &str = "--test-runtool-arg";
 /// Options with which rustdoc writes its errors as JSON, for cargo to read.
 const FOR_CARGO: [&str; 2] = ["--error-format", "--json"];
 /// Name of the link to this program. It contains no space.
@@ -318,10 +316,18 @@ impl Assembly<'_> {
                 (_, None) => documented.push(start),
             }
         }
-        listing.wholes.extend(self.all_doc_tests(&documented));
+        let doc_tests = self.all_doc_tests(&documented);
+        let ahead = doc_tests.iter().filter(|whole| self.may_use_idle_slots() && is_safe_ahead(&whole.command));
+        listing.compiled_ahead = ahead.map(|whole| whole.name.clone()).collect();
+        listing.wholes.extend(doc_tests);
         before.resize(listing.wholes.len(), listing.programs.len());
         listing.in_order = (!self.isolate && !self.split).then_some(before);
         Ok(listing)
+    }
+
+    /// Returns true if programs run one at a time, and the user has not limited cargo's jobs.
+    fn may_use_idle_slots(&self) -> bool {
+        !(self.isolate || self.split || self.limits_jobs)
     }
 
     fn argv(&self, start: &Start) -> Vec<String> {
@@ -363,7 +369,7 @@ impl Assembly<'_> {
 
     /// Returns the documentation tests of these packages. Those without examples come last, and need one slot each.
     fn all_doc_tests(&self, starts: &[&Start]) -> Vec<Whole> {
-        if starts.len() < 2 || self.isolate || self.split || self.limits_jobs {
+        if starts.len() < 2 || !self.may_use_idle_slots() {
             return starts.iter().map(|start| self.doc_tests(start)).collect();
         }
         let (mut alone, mut last) = (Vec::new(), Vec::new());

@@ -9,6 +9,7 @@ pub mod arguments;
 pub mod artifacts;
 pub mod capture;
 pub mod collect;
+mod compile_ahead;
 mod config;
 pub mod detect;
 pub mod doc_examples;

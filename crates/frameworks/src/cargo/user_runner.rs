@@ -14,6 +14,10 @@ use super::config::{Config, Setting, values_of};
 use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
 use crate::process;
 
+/// Options of rustdoc: the program that starts the tests, and an argument for that program.
+pub(super) const RUNTOOL: &str = "--test-runtool";
+pub(super) const RUNTOOL_ARG: &str = "--test-runtool-arg";
+
 /// Cargo's word for the triple of this machine.
 const HOST: &str = "host-tuple";
 

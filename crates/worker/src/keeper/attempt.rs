@@ -51,6 +51,8 @@ struct RootEnd {
 #[derive(Debug)]
 pub(crate) struct Attempt {
     pub(crate) token: u64,
+    /// The token in the cookie of its processes. It differs if they were started before the lease.
+    pub(crate) cookie_token: u64,
     pub(crate) pid: i32,
     /// Sequence number, which grows with every start by this keeper.
     pub(crate) order: u64,
@@ -73,6 +75,7 @@ impl Attempt {
         let limit_ms = (start.timeout_ms > 0).then(|| (now_us / 1_000).saturating_add(start.timeout_ms));
         Self {
             token: start.token,
+            cookie_token: start.token,
             pid,
             order,
             output_path: path_of(&start),
@@ -87,6 +90,11 @@ impl Attempt {
             forsaken: false,
             start,
         }
+    }
+
+    /// Takes over the processes of an attempt without a lease.
+    pub(crate) fn in_place_of(self, earlier: &Self) -> Self {
+        Self { cookie_token: earlier.cookie_token, ..self }
     }
 
     /// Records that the root has ended.

@@ -18,7 +18,7 @@ use super::link::Link;
 use super::needs::{Held, Needs};
 use super::orphans::{Orphans, signal_all, signal_tree};
 use super::output::Scratch;
-use super::runner::{Next, Runner, Runners, Template};
+use super::runner::{Next, Runner, Runners};
 use super::spawn::failed;
 use super::state::{Keeper, Now, Slot};
 use super::sys::{child_signals, keep_descriptors_to_ourselves, reap};
@@ -108,6 +108,7 @@ impl Keeper {
             self.collect(now)?;
             self.record(now)?;
             self.start_queued(now)?;
+            self.compile_ahead(now);
             self.record(now)?;
             self.tell(now)?;
         }
@@ -126,8 +127,8 @@ impl Keeper {
     }
 
     fn attempts_mut(&mut self) -> impl Iterator<Item = &mut Attempt> {
-        let templates = self.runners.templates_mut().flat_map(Template::processes_mut);
-        self.slots.iter_mut().filter_map(|slot| slot.attempt.as_mut()).chain(templates)
+        let without_slot = self.runners.processes_mut();
+        self.slots.iter_mut().filter_map(|slot| slot.attempt.as_mut()).chain(without_slot)
     }
 
     /// Waits for something to do. Returns whether the worker has sent something and whether a child has ended.
@@ -192,8 +193,8 @@ impl Keeper {
         if self.orphans.is_empty() {
             return Ok(());
         }
-        let templates = self.runners.templates_mut().flat_map(Template::processes_mut);
-        for attempt in self.slots.iter_mut().filter_map(|slot| slot.attempt.as_mut()).chain(templates) {
+        let without_slot = self.runners.processes_mut();
+        for attempt in self.slots.iter_mut().filter_map(|slot| slot.attempt.as_mut()).chain(without_slot) {
             if !attempt.root_is_alive() && self.orphans.of(attempt.token).next().is_some() {
                 attempt.has_survivors(now.monotonic_ms);
             }
@@ -215,7 +216,7 @@ impl Keeper {
             self.watch(now)?;
         }
         self.enforce_runners(now)?;
-        for process in self.runners.templates_mut().flat_map(Template::processes_mut) {
+        for process in self.runners.processes_mut() {
             while let Some(due) = process.due(now.monotonic_ms) {
                 signal_due(process, due, &self.orphans);
             }
@@ -284,6 +285,9 @@ impl Keeper {
                 slot.scratch.discard();
                 continue;
             }
+            if attempt.cookie_token != attempt.token {
+                Self::rename_metrics(&self.options.metrics_dir, &attempt);
+            }
             let output = slot.scratch.finish(&attempt.output_path, reusable);
             let mut exited = attempt.exited(output);
             self.circumstances.look(&mut exited);
@@ -294,6 +298,7 @@ impl Keeper {
             self.ended.push(exited);
         }
         self.collect_runners(now)?;
+        self.runners.ahead.collect(&self.orphans);
         // The end of an attempt may show that an orphan without a mark belongs to an attempt that is over.
         if reusable || self.attempts().count() == before { Ok(()) } else { self.look_for_orphans(now) }
     }
@@ -315,7 +320,7 @@ impl Keeper {
                 return Ok(());
             };
             match self.next_for_free_slot(now) {
-                Next::Command(at) => self.start_command(slot, at)?,
+                Next::Command(at) => self.start_command(slot, at, now)?,
                 Next::Runner(at, alone) => self.make_runner(slot, at, alone, now)?,
                 Next::Suite(run) => self.make_suite_runner(slot, run, now)?,
                 Next::Nothing => return Ok(()),
@@ -333,28 +338,32 @@ impl Keeper {
         self.unanswered.holds_back(now.monotonic_ms) || !self.unspooled.is_empty()
     }
 
-    fn start_command(&mut self, slot: usize, at: usize) -> io::Result<()> {
+    fn start_command(&mut self, slot: usize, at: usize, now: Now) -> io::Result<()> {
         let Some(start) = self.queue.remove(at) else { return Ok(()) };
         self.hold(slot, Needs::of(&start));
         fail::fail_point!("keeper_before_spawn");
-        self.launch(slot, start, false)
+        let Some((process, scratch)) = self.take_compiled(&start, now) else { return self.launch(slot, start, false) };
+        let attempt = Attempt::new(start, process.pid, self.next_order, clock::monotonic_us(), clock::wall_ms());
+        self.slots[slot].scratch = scratch;
+        self.begin(slot, attempt.in_place_of(&process))
+    }
+
+    /// Puts a new attempt into its slot, and tells the worker.
+    fn begin(&mut self, slot: usize, attempt: Attempt) -> io::Result<()> {
+        let (token, pid) = (attempt.token, attempt.pid.unsigned_abs());
+        self.slots[slot].attempt = Some(attempt);
+        self.next_order += 1;
+        let started = KeeperStarted { token, pid, slot: slot as u32, ..Default::default() };
+        self.link.push(keeper_event::Kind::Started(started))
     }
 
     fn launch(&mut self, slot: usize, start: Start, again: bool) -> io::Result<()> {
         let (began_us, wall_ms) = (clock::monotonic_us(), clock::wall_ms());
         match self.spawn(slot, &start, again) {
             Ok(launched) => {
-                let pid = launched.pid;
-                let started = KeeperStarted {
-                    token: start.token,
-                    pid: pid.unsigned_abs(),
-                    slot: slot as u32,
-                    ..Default::default()
-                };
-                self.slots[slot].attempt = Some(Attempt::new(start, pid, self.next_order, began_us, wall_ms));
+                let attempt = Attempt::new(start, launched.pid, self.next_order, began_us, wall_ms);
                 self.slots[slot].launched = Some(launched);
-                self.next_order += 1;
-                self.link.push(keeper_event::Kind::Started(started))?;
+                self.begin(slot, attempt)?;
             }
             Err(failure) => self.ended.push(spawn_failed(&start, wall_ms, failure)),
         }
@@ -426,10 +435,9 @@ impl Keeper {
     }
 }
 
-/// Returns everything that has a process: the attempts in the slots, and the templates.
+/// Returns everything that has a process: the attempts in the slots, and those without a slot.
 fn attempts<'a>(slots: &'a [Slot], runners: &'a Runners) -> impl Iterator<Item = &'a Attempt> + Clone {
-    let templates = runners.templates().flat_map(Template::processes);
-    slots.iter().filter_map(|slot| slot.attempt.as_ref()).chain(templates)
+    slots.iter().filter_map(|slot| slot.attempt.as_ref()).chain(runners.processes())
 }
 
 /// Sends the due signal to all processes of the attempt.

@@ -117,7 +117,8 @@ impl Orphans {
         }
         let cookie = procfs::environ_value(pid, COOKIE_KEY);
         if let Some(token) = cookie.and_then(|value| cookie_token(&value, self.cookie, self.session)) {
-            return Owner::Attempt(token);
+            let attempt = attempts.clone().find(|attempt| attempt.cookie_token == token);
+            return Owner::Attempt(attempt.map_or(token, |attempt| attempt.token));
         }
         self.starting |= stat.is_some_and(|stat| matches!(stat.state, b'R' | b'D'));
         earlier.unwrap_or_else(|| {

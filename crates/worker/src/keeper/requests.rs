@@ -39,9 +39,11 @@ impl Keeper {
             keeper_request::Kind::Renew(renew) => self.until_ms = self.until_ms.max(renew.until_boottime_ms),
             keeper_request::Kind::Finish(_) => {
                 self.finishing = true;
+                self.runners.ahead.end(now);
                 self.end_all_runners(now)?;
             }
             keeper_request::Kind::Prepare(prepare) => self.prepare(now, &prepare)?,
+            keeper_request::Kind::CompileAhead(request) => self.runners.ahead.plan(request, now),
             keeper_request::Kind::Drained(drained) => self.runners.is_drained(drained.run),
             keeper_request::Kind::EndRunners(end) => self.end_runners(now, &end.run_id)?,
             keeper_request::Kind::Learn(run) => {
@@ -53,6 +55,9 @@ impl Keeper {
                 self.unanswered.forget(forget.run);
                 let context = self.contexts.remove(&forget.run).flatten();
                 let run_id = context.map(|context| context.told().run_id.clone());
+                if run_id.as_ref().is_some_and(|run_id| self.runners.ahead.is_of(run_id)) {
+                    self.runners.ahead.end(now);
+                }
                 if let Some(run_id) = run_id.filter(|run_id| self.runners.has_template(run_id)) {
                     self.end_runners(now, &run_id)?;
                 }
@@ -123,7 +128,7 @@ impl Keeper {
     }
 
     /// Returns the variables that muster sets for each attempt.
-    fn own_env(&self, slot: usize, start: &Start) -> io::Result<[CString; 7]> {
+    pub(super) fn own_env(&self, slot: usize, start: &Start) -> io::Result<[CString; 7]> {
         let (session, token) = (self.options.session, start.token);
         let mut metrics = b"MUSTER_METRICS=".to_vec();
         metrics.extend_from_slice(self.options.metrics_dir.as_os_str().as_bytes());

@@ -3,6 +3,7 @@
 
 pub(super) mod adapter;
 mod cargo;
+pub(super) mod compile_ahead;
 mod go;
 pub(super) mod growing;
 mod rewriting;
@@ -211,7 +212,8 @@ async fn select(
     }
     let headline = headline(&asked.framework, &listing, began.elapsed().as_secs_f64());
     let runner = Some(runner(&asked, listing.programs));
-    Ok(Selected { tasks, headline, runner, built: listing.built, ..Selected::default() })
+    let (built, compiled_ahead) = (listing.built, listing.compiled_ahead);
+    Ok(Selected { tasks, headline, runner, built, compiled_ahead, ..Selected::default() })
 }
 
 /// Same as [`select`], but returns all tests at once.

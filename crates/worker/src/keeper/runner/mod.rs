@@ -8,6 +8,7 @@ mod amounts;
 mod backlog;
 mod catch_up;
 mod choose;
+mod compile_ahead;
 mod control;
 mod crashes;
 mod database;
@@ -54,7 +55,8 @@ use muster_proto::v1::{Start, StopCause};
 use backlog::Suites;
 pub(super) use choose::Next;
 use hub::Hub;
-pub(super) use process::{Runner, Template};
+pub(super) use process::Runner;
+use process::Template;
 use suspects::Suspects;
 
 use super::attempt::Attempt;
@@ -87,6 +89,7 @@ pub(super) struct Runners {
     moved_groups: moved_groups::MovedGroups,
     crashes: crashes::Crashes,
     hangs: hangs::Hangs,
+    pub(super) ahead: compile_ahead::Ahead,
     pub(super) earlier: earlier_tests::Earlier,
     pub(super) interrupted: interrupted::Interrupted,
     pub(super) suites: Suites,
@@ -99,12 +102,13 @@ impl Runners {
         self.last_id
     }
 
-    pub(super) fn templates(&self) -> impl Iterator<Item = &Template> + Clone {
-        self.templates.values()
+    /// Returns the processes that have no slot.
+    pub(super) fn processes(&self) -> impl Iterator<Item = &Attempt> + Clone {
+        self.templates.values().flat_map(Template::processes).chain(self.ahead.processes())
     }
 
-    pub(super) fn templates_mut(&mut self) -> impl Iterator<Item = &mut Template> {
-        self.templates.values_mut()
+    pub(super) fn processes_mut(&mut self) -> impl Iterator<Item = &mut Attempt> {
+        self.templates.values_mut().flat_map(Template::processes_mut).chain(self.ahead.processes_mut())
     }
 
     /// Returns true if a run has a template that was not told to end.
