@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::Project;
 use crate::support::{Running, until};
@@ -120,9 +121,12 @@ fn killed_compiler_costs_no_attempt() {
     for victims in ["", "(rustdoc)"] {
         let project = package("2024", WAITS, AFTER_TEST);
         let running = project.start_and_compile();
-        let kill_all =
-            || project.compilers(victims).into_iter().filter(|pid| kill_process(*pid, Signal::KILL).is_ok()).count();
-        until(|| kill_all() == 0, || "the compilers do not end".to_owned());
+        let handles =
+            project.compilers(victims).into_iter().filter_map(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
+        for handle in handles.filter(|handle| pidfd_send_signal(handle, Signal::KILL).is_ok()) {
+            // A process that is still dying in its turn would count as crashed.
+            poll(&mut [PollFd::new(&handle, PollFlags::IN)], None).expect("it ends");
+        }
         project.sandbox.release("w/gate.log");
         running.wait().exits(0).says("2 selected = 2 passed");
         assert_eq!(project.compilations(), 2, "{victims}");
