@@ -5,21 +5,26 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::nodes::Nodes;
-use crate::support::{Done, Sandbox};
+use crate::support::{Done, Running, Sandbox};
 
-const CARGO_TOML: &str = "[package]\nname = \"shop\"\nversion = \"0.1.0\"\nedition = \"2021\"\n[workspace]\n";
-const ONE_THREAD: &str = "-- --test shop -- --test-threads 1";
+pub(crate) const CARGO_TOML: &str =
+    "[package]\nname = \"shop\"\nversion = \"0.1.0\"\nedition = \"2021\"\n[workspace]\n";
+pub(crate) const ONE_THREAD: &str = "-- --test shop -- --test-threads 1";
 
 /// Runs a project on workers with these numbers of slots, or locally. `$NOTED` in a file is the path of `noted`.
 fn run(sandbox: &Sandbox, slots: &[u32], files: &[(&str, &str)], options: &str) -> Done {
-    for (name, text) in files {
-        sandbox.write(&format!("project/{name}"), text.replace("$NOTED", &sandbox.path("noted").to_string_lossy()));
-    }
     let nodes = (!slots.is_empty()).then(|| Nodes::start(sandbox, 1));
     let start = |nodes: &Nodes, at: usize| nodes.worker(sandbox, &format!("w{at}"), &format!("--slots {}", slots[at]));
     let _workers: Vec<_> = nodes.iter().flat_map(|nodes| (0..slots.len()).map(move |at| start(nodes, at))).collect();
     let place = nodes.as_ref().map_or_else(|| "--slots 2".to_owned(), |nodes| format!("--cluster {}", nodes.all()));
-    let mut command = sandbox.muster(format!("run {place} {options}").split_whitespace());
+    start_project(sandbox, files, &format!("{place} {options}")).wait()
+}
+
+pub(crate) fn start_project(sandbox: &Sandbox, files: &[(&str, &str)], options: &str) -> Running {
+    for (name, text) in files {
+        sandbox.write(&format!("project/{name}"), text.replace("$NOTED", &sandbox.path("noted").to_string_lossy()));
+    }
+    let mut command = sandbox.muster(format!("run {options}").split_whitespace());
     let rustup = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".rustup")).filter(|path| path.exists());
     command.envs(rustup.map(|path| ("RUSTUP_HOME", path)));
     for name in ["RUSTUP_HOME", "RUSTUP_TOOLCHAIN"] {
@@ -28,7 +33,7 @@ fn run(sandbox: &Sandbox, slots: &[u32], files: &[(&str, &str)], options: &str) 
     command.env("CARGO_NET_OFFLINE", "true").env("GOCACHE", Path::new(env!("CARGO_TARGET_TMPDIR")).join("go-cache"));
     command.env("GOPROXY", "off").env("GOTOOLCHAIN", "local").env("GOPATH", "/nonexistent");
     command.current_dir(sandbox.path("project"));
-    sandbox.start_command("run", command).wait()
+    sandbox.start_command("run", command)
 }
 
 fn cargo(sandbox: &Sandbox, workers: usize, tests: &str, options: &str) -> Done {
@@ -48,9 +53,14 @@ fn go(sandbox: &Sandbox, tests: &str, options: &str) -> Option<Done> {
     go_on(sandbox, &[2, 2], tests, options)
 }
 
+pub(crate) fn has_go() -> bool {
+    let is_there = Command::new("go").arg("version").output().is_ok();
+    assert!(is_there || std::env::var_os("CI").is_none(), "CI must not pass without Go");
+    is_there
+}
+
 fn go_on(sandbox: &Sandbox, slots: &[u32], tests: &str, options: &str) -> Option<Done> {
-    if Command::new("go").arg("version").output().is_err() {
-        assert!(std::env::var_os("CI").is_none(), "CI must not pass without Go");
+    if !has_go() {
         return None;
     }
     let tests = format!("package shop\nimport (\"os\"; \"testing\")\nvar closed = len(os.Args) == 0\n{tests}");
@@ -230,6 +240,18 @@ fn chain_of_tests_passes_after_a_kill() {
         let Some(done) = go(&Sandbox::new(), &tests, options) else { return };
         done.exits(0).says("5 selected = 5 passed");
     }
+}
+
+/// Together, the checked tests take longer than one of them may.
+#[test]
+fn time_limit_of_a_companion_ends_with_it() {
+    let slow = "(t *testing.T) { if !closed { t.FailNow() }\n\
+                p, _ := os.StartProcess(\"/bin/sleep\", []string{\"sleep\", \"1\"}, &os.ProcAttr{}); p.Wait() }\n";
+    let slow: String = (0..6).map(|n| format!("func TestSlow{n}{slow}")).collect();
+    let tests =
+        format!("func TestA(t *testing.T) {{ closed = true }}\nfunc TestB(t *testing.T) {{ panic(1) }}\n{slow}");
+    let Some(done) = go_on(&Sandbox::new(), &[], &tests, "--timeout 4s") else { return };
+    done.exits(1).says("8 selected = 7 passed + 1 failed");
 }
 
 #[test]

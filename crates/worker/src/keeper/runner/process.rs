@@ -204,7 +204,7 @@ pub(crate) struct Runner {
     pub(super) stay: Stay,
     /// Time that the runner waits for the rest of a group that runs together.
     pub(super) gathers: Stay,
-    /// Time when a companion of its tests last began or ended, on the monotonic clock.
+    /// In a batch with companions: time when one of them last began, or any test ended, on the monotonic clock.
     pub(super) companion_ms: Option<u64>,
     /// Time when its program died, as long as it waits for the end of the leftovers.
     pub(super) program_died_ms: Option<u64>,

@@ -265,6 +265,8 @@ impl Keeper {
         let slot = &mut self.slots[slot_number];
         let current = slot.runner.as_mut().and_then(|runner| {
             runner.holds_since_ms = None;
+            // The next companion begins no earlier than now.
+            runner.companion_ms = runner.companion_ms.and(Some(now.monotonic_ms));
             runner.keeps_process |= result.keep_process;
             runner.take_current(result.token)
         });
