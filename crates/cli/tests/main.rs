@@ -17,6 +17,7 @@ mod hosts;
 mod identity;
 mod inherited;
 mod interrupt;
+mod lost_programs;
 mod lost_sessions;
 mod maintenance;
 mod monitoring;

@@ -50,7 +50,7 @@ pub(crate) fn last_failure(task: &Task, is_doubted: bool) -> Option<String> {
     Some(detail.map_or_else(|| ":0".to_owned(), |detail| format!("{}:{}", detail.file, detail.line)))
 }
 
-fn has_ended_process(attempt: &Attempt) -> bool {
+pub(crate) fn has_ended_process(attempt: &Attempt) -> bool {
     is_own_crash(attempt) || outcome_of(attempt) == Outcome::TimedOut
 }
 
@@ -98,22 +98,25 @@ pub(crate) fn before_loss(run: &Run, index: u32, task: &Task, item: &str) -> Vec
     let Some((program, _)) = item.split_once(' ').filter(is_apart) else {
         return Vec::new();
     };
-    let of_program = |index: u32| {
-        let task = run.task(index)?;
-        Some((task, task.spec().item.strip_prefix(program)?.strip_prefix(' ')?.to_owned()))
-    };
-    let earlier = || (0..index).rev().map_while(of_program);
-    if !was_killed && earlier().any(|(task, _)| was_lost(task)) {
+    let others = || others_of_program(run, index, item);
+    if !was_killed && others().take_while(|(at, _)| *at < index).any(|(_, task)| was_lost(task)) {
         return Vec::new();
     }
-    let all = earlier().chain((index + 1..u32::MAX).map_while(of_program));
-    let passed = all.filter(|(task, _)| task.attempts().last().map(outcome_of) == Some(Outcome::Passed));
+    let passed = others().filter(|(_, task)| task.attempts().last().map(outcome_of) == Some(Outcome::Passed));
     let mut bytes = 0;
     let fits = |name: &String| {
         bytes += name.len();
         bytes <= COMPANY_BYTES_MAX
     };
-    passed.map(|(_, name)| name).take_while(fits).collect()
+    passed.map(|(_, task)| task.spec().item.split_off(program.len() + 1)).take_while(fits).collect()
+}
+
+/// Returns the other tests of a test's program: the earlier ones, nearest first, and then the later ones.
+pub(crate) fn others_of_program<'r>(run: &'r Run, index: u32, item: &'r str) -> impl Iterator<Item = (u32, &'r Task)> {
+    let prefix = item.split_inclusive(' ').next().unwrap_or(item);
+    let of_program =
+        move |at: u32| run.task(at).filter(|task| task.spec().item.starts_with(prefix)).map(|task| (at, task));
+    (0..index).rev().map_while(of_program).chain((index + 1..u32::MAX).map_while(of_program))
 }
 
 /// Selects the earlier files of a failed test by the worker that has run them.

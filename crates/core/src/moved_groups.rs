@@ -1,11 +1,11 @@
-//! Groups of a suite that go on in a new process, as when their worker was lost or drained. Without the earlier tests of
+//! Groups of a suite, and programs, that go on in a new process, as when their worker was lost or drained. Without the earlier tests of
 //! its group, a test may pass that always fails. So its lease names them, and they run again.
 
 use muster_proto::limits::COMPANY_BYTES_MAX;
 use muster_proto::v1::workspace_spec::Source;
 use muster_proto::v1::{Attempt, EarlierTest, Outcome};
 
-use crate::company::was_lost;
+use crate::company::{has_ended_process, others_of_program, was_lost};
 use crate::earlier::{ending, may_repeat};
 use crate::limits::{MOVED_GROUP_GAP_MAX, MOVED_GROUP_US};
 use crate::state::task::outcome_of;
@@ -42,6 +42,33 @@ pub(crate) fn to_repeat(run: &Run, index: u32, task: &Task, worker: &str) -> Vec
         if has_named_the_rest(other) {
             break;
         }
+    }
+    tests
+}
+
+/// Returns the tests to repeat with the rest of a lost program, nearest first. Later ones count too: they may have run
+/// beside the lost ones. Without a copy of the project, a second run might add to their files.
+pub(crate) fn of_lost_program(run: &Run, index: u32, task: &Task, item: &str) -> Vec<EarlierTest> {
+    let source = run.options().workspace.as_ref().and_then(|workspace| workspace.source.as_ref());
+    let others = || others_of_program(run, index, item);
+    // The plain tool would not have got past such a test, and each further timeout would repeat the program.
+    let has_died = || others().any(|(_, other)| other.attempts().iter().any(has_ended_process));
+    if !was_lost(task) || !matches!(source, Some(Source::Snapshot(_) | Source::Git(_))) || has_died() {
+        return Vec::new();
+    }
+    let (mut tests, mut bytes, mut took_us) = (Vec::new(), 0, 0u64);
+    for (index, other) in others().filter(|(_, other)| may_repeat(other, task)) {
+        let passed = other.attempts().last().filter(|last| outcome_of(last) == Outcome::Passed).and_then(ending);
+        let Some((wall_us, _)) = passed.filter(|(us, _)| took_us.saturating_add(*us) <= MOVED_GROUP_US) else {
+            continue;
+        };
+        let item = other.spec().item;
+        bytes += item.split_once(' ').map_or(0, |(_, name)| name.len());
+        if bytes > COMPANY_BYTES_MAX {
+            break;
+        }
+        took_us += wall_us;
+        tests.push(EarlierTest { item, index, group: task.group(), wall_us, ended_process: false });
     }
     tests
 }

@@ -143,6 +143,11 @@ pub fn lease(state: &State, at: TaskRef, was_doubtful: bool) -> Option<LeaseMess
         false => company::before_loss(run, at.index, task, &spec.item),
     };
     let confirms = is_doubted && (run.is_suite() || !company.is_empty());
+    let group_before = match worker {
+        Some(worker) if run.is_suite() => moved_groups::to_repeat(run, at.index, task, worker),
+        _ if is_doubted || has_moved || company.is_empty() => Vec::new(),
+        _ => moved_groups::of_lost_program(run, at.index, task, &spec.item),
+    };
     let files =
         |ran| if confirms && run.is_suite() { company::earlier_files(run, at.index, task, ran) } else { Vec::new() };
     Some(LeaseMessage {
@@ -167,7 +172,7 @@ pub fn lease(state: &State, at: TaskRef, was_doubtful: bool) -> Option<LeaseMess
         company,
         earlier_files: files(Ran::OnItsWorker),
         files_elsewhere: files(Ran::Elsewhere),
-        group_before: worker.map_or_else(Vec::new, |worker| moved_groups::to_repeat(run, at.index, task, worker)),
+        group_before,
         group_goes_on: state.index.next_of_group(at.run, task.group()).any(|next| !run.take_turns(at.index, next)),
         holds: state.session(held.session).map_or_else(Vec::new, |session| held_by(session, run, task)),
     })

@@ -1,4 +1,4 @@
-//! Runs tests once more, among the other tests of their program. Those companions already have their results, so
+//! Runs tests among the other tests of their program. Those companions already have their results, so
 //! the keeper only learns that they make progress.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,8 +29,8 @@ pub(crate) struct Company {
     count: u64,
     /// Number of processes that have repeated the tests of a dead one.
     repeats: u32,
-    /// Results of tests that passed. They wait for the end of the program, which may still fail.
-    passed: Vec<TestResult>,
+    /// Result of the last test that has not failed. It waits for the end of the program, which may still fail.
+    held: Option<TestResult>,
     /// A failure of the program after its tests, if a companion happened to end last.
     after_tests: Option<TestResult>,
 }
@@ -82,8 +82,8 @@ impl Company {
         if token & COMPANION_BIT == 0 { RunnerMessage::Start { token } } else { RunnerMessage::Companion {} }
     }
 
-    /// Returns the message for the result of a test.
-    pub(crate) fn ended(&mut self, mut result: TestResult) -> RunnerMessage {
+    /// Returns the message for the result of a test, and an earlier result that need not wait any longer.
+    pub(crate) fn ended(&mut self, mut result: TestResult) -> (RunnerMessage, Option<TestResult>) {
         if !result.more {
             self.sound.extend(self.open.remove(&result.token).filter(|_| result.outcome == Outcome::Passed));
         }
@@ -91,27 +91,28 @@ impl Company {
             if result.after_tests {
                 self.after_tests = Some(result);
             }
-            return RunnerMessage::Companion {};
+            return (RunnerMessage::Companion {}, None);
         }
         if !result.crash.is_empty() && self.confirming.contains(&result.token) {
             let crash = std::mem::take(&mut result.crash);
             result.outcome = Outcome::Failed;
             result.message = format!("its program ended with {crash} while it ran beside other tests, but not alone");
         }
-        if result.outcome == Outcome::Passed && !result.more {
-            self.passed.push(result.clone());
+        let mut released = None;
+        if matches!(result.outcome, Outcome::Passed | Outcome::Skipped) && !result.more {
+            released = self.held.replace(result.clone());
             result.more = true;
         }
-        RunnerMessage::Result(Box::new(result))
+        (RunnerMessage::Result(Box::new(result)), released)
     }
 
-    /// Returns the results that have waited for the end of the program.
-    pub(crate) fn over(mut self) -> io::Result<Vec<TestResult>> {
+    /// Returns the result that has waited for the end of the program.
+    pub(crate) fn over(mut self) -> io::Result<Option<TestResult>> {
         gone(fs::remove_dir_all(&self.dir))?;
-        if let (Some(failure), Some(last)) = (self.after_tests, self.passed.last_mut()) {
+        if let (Some(failure), Some(last)) = (self.after_tests, &mut self.held) {
             *last = TestResult { token: last.token, output_bytes: last.output_bytes, wall_us: last.wall_us, ..failure };
         }
-        Ok(self.passed)
+        Ok(self.held)
     }
 }
 

@@ -60,8 +60,9 @@ impl Runner {
             let (company, items) = Company::gather(&dir, &program.name, &company, items)?;
             self.company = Some(company);
             self.execute(&mut libtest, &program, false, items)?;
-            let waited = self.company.take().map(Company::over).transpose()?;
-            waited.into_iter().flatten().try_for_each(|result| self.ended(result))?;
+            if let Some(result) = self.company.take().map(Company::over).transpose()?.flatten() {
+                self.ended(result)?;
+            }
         }
     }
 

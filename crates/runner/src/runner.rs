@@ -71,10 +71,13 @@ impl Runner {
         (result.stdio_bytes, result.stdio_other) = (Some(self.printed.told()), true);
         // The keeper would count the time that the test waited in its batch.
         result.wall_us.get_or_insert(0);
-        let message = match &mut self.company {
+        let (message, released) = match &mut self.company {
             Some(company) => company.ended(result),
-            None => RunnerMessage::Result(Box::new(result)),
+            None => (RunnerMessage::Result(Box::new(result)), None),
         };
+        if let Some(released) = released {
+            self.link.say(&RunnerMessage::Result(Box::new(released)))?;
+        }
         self.link.say(&message)
     }
 

@@ -33,11 +33,19 @@ use test::Test;
 
 /// Option that selects the tests.
 const RUN: &str = "-test.run=";
+/// Option that skips all tests after a failure.
+const FAIL_FAST: &str = "-test.failfast=true";
 /// Option for the file to which a process writes its coverage.
 const PROFILE: &str = "-test.coverprofile=";
 
 /// Executes tests of `program` and reports their results.
 pub(crate) fn execute(runner: &mut Runner, program: &Program, alone: bool, items: Vec<Item>) -> io::Result<()> {
+    let mut program = program.clone();
+    if runner.company.is_some() {
+        // The failure of a companion counts for nothing, so it must not skip the tests that need a result.
+        program.argv.retain(|word| word != FAIL_FAST);
+    }
+    let program = &program;
     let (asked, mut named) = (TestFlags::of(program), runner.by_name(items)?);
     let profile = asked.profile.as_ref().map(|_| coverage::own(runner));
     // A test without a name stands for the whole package.

@@ -203,7 +203,11 @@ impl Keeper {
             })
             .collect();
         let alone = runner.isolated || program.as_ref().is_some_and(|program| program.alone);
-        let company = if items[0].in_order { company_of(&batch) } else { Vec::new() };
+        let company = match (items[0].in_order, alone) {
+            (true, _) => company_of(&batch),
+            (false, false) => self.runners.interrupted.take_to_repeat(first),
+            (false, true) => Vec::new(),
+        };
         let program = program.as_ref().map(|program| Program::of(program_of(first), program));
         let parts = in_parts(Batch { items, program, alone, company, more: false });
         let told = parts.into_iter().all(|part| hub.tell(runner.id, &KeeperMessage::Run(part)));

@@ -1,5 +1,6 @@
 //! Programs whose process ended before their last test. The remaining tests lack what the earlier ones had left in it,
-//! and so do retries. So a failure, a crash or a skip is checked among those.
+//! and so do retries. So a failure, a crash or a skip is checked among those. After the loss of a worker, the
+//! coordinator may ask to repeat them at once, so that a pass is true as well.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,6 +20,8 @@ struct Program {
     /// Names of the last tests that passed, were killed, or wait for their check. Later tests may need any of them.
     company: VecDeque<String>,
     bytes: usize,
+    /// Names of the tests of a lost worker that the next batch repeats.
+    to_repeat: Vec<String>,
     /// True after a kill from outside.
     was_killed: bool,
     /// True after a test has ended its process, or has reached its time limit.
@@ -88,11 +91,19 @@ impl Interrupted {
     pub(in super::super) fn resume(&mut self, start: &mut Start) {
         if !start.confirms && !start.company.is_empty() {
             let names = std::mem::take(&mut start.company);
+            let to_repeat = std::mem::take(&mut start.group_before);
             let program = self.of(start);
+            program.to_repeat = to_repeat.iter().map(|test| programs::of_item(&test.item).1.to_owned()).collect();
             program.was_killed |= start.last_failure.is_empty();
             // The nearest ones come first, and are dropped last.
             names.into_iter().rev().for_each(|name| program.add(name));
         }
+    }
+
+    /// Returns the tests to repeat in the batch of this test. They are named once, because one of them may hang.
+    pub(super) fn take_to_repeat(&mut self, start: &Start) -> Vec<String> {
+        let program = self.0.get_mut(&run_of(start)).and_then(|programs| programs.get_mut(program_of(start)));
+        program.map(|program| std::mem::take(&mut program.to_repeat)).unwrap_or_default()
     }
 
     pub(super) fn forget(&mut self, run: u64) {

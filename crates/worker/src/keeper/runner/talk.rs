@@ -181,6 +181,11 @@ impl Keeper {
             return;
         }
         (runner.wants, runner.takes) = (true, items);
+        if runner.companion_ms.take().is_some() {
+            // Its batch is over, and the next one may be of another program.
+            runner.companion_limit = None;
+            slot.attempt.iter_mut().for_each(|process| process.unlimit());
+        }
         // Otherwise more tests were on their way, and it asks again after them.
         runner.catch_up.said = runner.fed.is_empty().then_some(ordered);
         runner.can_wait = CanWait::of(runner, can_wait);
