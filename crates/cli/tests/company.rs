@@ -36,7 +36,7 @@ pub(crate) fn start_project(sandbox: &Sandbox, files: &[(&str, &str)], options: 
     sandbox.start_command("run", command)
 }
 
-fn cargo(sandbox: &Sandbox, workers: usize, tests: &str, options: &str) -> Done {
+pub(crate) fn cargo(sandbox: &Sandbox, workers: usize, tests: &str, options: &str) -> Done {
     let tests = format!(
         "#![allow(unused)]\nuse std::sync::atomic::{{AtomicBool, Ordering::SeqCst}};\n\
          static CLOSED: AtomicBool = AtomicBool::new(false);\n{tests}"
@@ -59,7 +59,7 @@ pub(crate) fn has_go() -> bool {
     is_there
 }
 
-fn go_on(sandbox: &Sandbox, slots: &[u32], tests: &str, options: &str) -> Option<Done> {
+pub(crate) fn go_on(sandbox: &Sandbox, slots: &[u32], tests: &str, options: &str) -> Option<Done> {
     if !has_go() {
         return None;
     }
@@ -199,6 +199,14 @@ fn go_test_is_not_skipped_for_what_a_kill_has_taken() {
         let Some(done) = go(&Sandbox::new(), &tests, "--confirm-failures off") else { return };
         done.exits(1).says("+ 1 skipped + 1 failed");
     }
+}
+
+#[test]
+fn go_test_is_not_skipped_for_what_a_panic_has_taken() {
+    let tests = "func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) { panic(1) }\n\
+                 func TestC(t *testing.T) { if !closed { t.Skip() } }\nfunc TestD(t *testing.T) { t.Skip() }\n";
+    let Some(done) = go_on(&Sandbox::new(), &[], tests, "") else { return };
+    done.exits(1).says("4 selected = 2 passed + 1 skipped + 1 failed");
 }
 
 #[test]
@@ -427,36 +435,4 @@ fn deadlock_of_two_tests_fails_on_a_cluster() {
                  fn meet() { if std::env::args().any(|word| word == \"--exact\") { return } BOTH.wait(); loop { std::thread::park() } }\n\
                  #[test] fn a() { meet() }\n#[test] fn b() { meet() }\n";
     cargo(&Sandbox::new(), 2, tests, "--timeout 2s -- --test shop").exits(1).says("timed_out");
-}
-
-#[test]
-fn retry_does_not_hide_a_failure_of_the_program() {
-    let leak = "func TestMain(m *testing.M) { m.Run(); if closed { os.Exit(1) } }\n\
-                func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) {}\n";
-    let late_panic = "var begun = make(chan bool, 1)\n\
-                      func TestA(t *testing.T) { closed = true; go func() { <-begun; panic(\"late\") }() }\n\
-                      func TestB(t *testing.T) { begun <- true; if closed { select {} } }\n";
-    for (tests, slots) in [(leak, &[][..]), (leak, &[2, 2]), (late_panic, &[])] {
-        let Some(done) = go_on(&Sandbox::new(), slots, tests, "--retries 2") else { return };
-        done.exits(1).says("2 selected = 1 passed + 1 failed").says("attempt 3");
-    }
-}
-
-#[test]
-fn program_that_fails_once_is_flaky() {
-    let tests = "func TestMain(m *testing.M) { m.Run(); if os.Mkdir(\"$NOTED\", 0700) == nil { os.Exit(1) } }\n\
-                 func TestA(t *testing.T) {}\nfunc TestB(t *testing.T) {}\n";
-    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1") else { return };
-    done.exits(0).says("2 selected = 1 passed + 1 flaky");
-}
-
-#[test]
-fn retry_does_not_hide_a_race_between_tests() {
-    // The file orders the two writes, but the race detector does not see that.
-    let tests = "func TestA(t *testing.T) { go func() { closed = true; os.Mkdir(\"$NOTED\", 0700) }(); awaits = true }\n\
-                 var awaits bool\n\
-                 func TestB(t *testing.T) { t.Run(\"x\", func(t *testing.T) {\n\
-                     for awaits && os.Remove(\"$NOTED\") != nil {}\nclosed = false }) }\n";
-    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1 -- -race") else { return };
-    done.exits(1).says("2 selected = 1 passed + 1 failed").says("race detected");
 }

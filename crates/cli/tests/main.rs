@@ -23,6 +23,7 @@ mod maintenance;
 mod monitoring;
 mod odd_input;
 mod overrides;
+mod program_retries;
 mod project_data;
 mod pytest;
 mod pytest_amounts;

@@ -78,6 +78,13 @@ pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {
     if names.len() > 1 { names } else { Vec::new() }
 }
 
+/// Returns the time that the last attempts of so many other tests of a program have taken.
+pub(crate) fn time_of(run: &Run, index: u32, item: &str, tests: usize) -> u64 {
+    let others = others_of_program(run, index, item).take(tests);
+    let reports = others.filter_map(|(_, task)| task.attempts().last()?.report.as_ref());
+    reports.fold(0, |sum, report| sum.saturating_add(report.wall_us))
+}
+
 fn runs_together(run: &Run, program: &str) -> bool {
     let mut programs = run.options().runner.iter().flat_map(|runner| &runner.programs);
     programs.any(|one| one.together && (one.name == program || one.name.is_empty()))

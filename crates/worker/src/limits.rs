@@ -173,6 +173,10 @@ pub(crate) const LEFTOVERS_WAIT_MS_MAX: u64 = 5_000;
 pub(crate) const COMPANY_CHECKS_MAX: u32 = 3;
 /// Most tests of a program that are checked after its own crash or timeout, or as retries. Each may cost a process.
 pub(crate) const CHECKED_TESTS_MAX: usize = 100;
+/// Most of these after which a skip is still checked. The other checks are left for failures.
+pub(crate) const CHECKED_SKIPS_MAX: usize = CHECKED_TESTS_MAX / 2;
+/// Most time of a program's tests that is spent again on a result that is likely true: a retry's pass, or a skip.
+pub(crate) const QUICK_PROGRAM_US: u64 = 10_000_000;
 /// Number of runners of a suite for each slot, after which one is replaced only if it is [`SUITE_TURN_MS`] old.
 pub(crate) const QUICK_RENEWALS_PER_SLOT: usize = 8;
 /// Time that tests wait for their run to be cancelled after the framework has ended its session. After that they are

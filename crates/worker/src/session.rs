@@ -311,6 +311,7 @@ impl<'a> Session<'a> {
             group_goes_on: lease.group_goes_on,
             confirms: lease.confirms,
             company: lease.company,
+            company_us: lease.company_us,
             earlier_files: lease.earlier_files,
             files_elsewhere: lease.files_elsewhere,
             group_before: lease.group_before,

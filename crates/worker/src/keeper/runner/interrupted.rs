@@ -1,8 +1,8 @@
 //! Programs whose process ended before their last test. The remaining tests lack what the earlier ones had left in it,
-//! and so do retries. So a failure, a crash or a skip is checked among those. After the loss of a worker, the
-//! coordinator may ask to repeat them at once, so that a pass is true as well.
+//! and so do retries. So a failure, a crash, a skip or the pass of a retry is checked among those. After the loss of a
+//! worker, the coordinator may ask to repeat them at once, so that each pass is true.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use muster_frameworks::programs;
 use muster_frameworks::runner_protocol::{Outcome, TestResult};
@@ -13,13 +13,17 @@ use super::super::state::Keeper;
 use super::pick::program_of;
 use super::process::{Runner, held_by};
 use super::waiting::run_of;
-use crate::limits::{CHECKED_TESTS_MAX, COMPANY_CHECKS_MAX};
+use crate::limits::{CHECKED_SKIPS_MAX, CHECKED_TESTS_MAX, COMPANY_CHECKS_MAX, QUICK_PROGRAM_US};
 
 #[derive(Default)]
 struct Program {
     /// Names of the last tests that passed, were killed, or wait for their check. Later tests may need any of them.
     company: VecDeque<String>,
     bytes: usize,
+    /// Time of the tests that have passed.
+    passed_us: u64,
+    /// Tokens of the retries that have passed alone, and wait for their check.
+    passed_alone: BTreeSet<u64>,
     /// Names of the tests of a lost worker that the next batch repeats.
     to_repeat: Vec<String>,
     /// True after a kill from outside.
@@ -41,7 +45,8 @@ impl Program {
         }
     }
 
-    fn note_pass(&mut self, name: String) {
+    fn note_pass(&mut self, name: String, wall_us: u64) {
+        self.passed_us = self.passed_us.saturating_add(wall_us);
         self.kills.remove(&name);
         self.add(name);
     }
@@ -58,8 +63,28 @@ impl Program {
         // Most retries fail in the same place, and are not worth repeating the program.
         let is_retry = !start.last_failure.is_empty();
         let is_apart = if is_retry { fails_otherwise(start, result) } else { self.was_stopped };
-        let has_room = self.checks.len() < CHECKED_TESTS_MAX || self.checks.contains_key(&name_of(start));
-        self.was_killed || (result.outcome != Outcome::Skipped && is_apart && has_room)
+        let is_worth_it = match result.outcome {
+            Outcome::Skipped => self.is_quick(result) && self.has_room(start, CHECKED_SKIPS_MAX),
+            _ => self.has_room(start, CHECKED_TESTS_MAX),
+        };
+        self.was_killed || (is_apart && is_worth_it)
+    }
+
+    /// Returns the tests to check the pass of a retry with. One of them may have caused the failure.
+    fn check_pass(&mut self, start: &Start, result: &TestResult) -> Option<Vec<String>> {
+        let is_doubted =
+            !start.last_failure.is_empty() && self.is_quick(result) && self.has_room(start, CHECKED_TESTS_MAX);
+        let company = is_doubted.then(|| self.check(name_of(start))).flatten()?;
+        self.passed_alone.insert(start.token);
+        Some(company)
+    }
+
+    fn is_quick(&self, result: &TestResult) -> bool {
+        self.passed_us.saturating_add(result.wall_us.unwrap_or(0)) <= QUICK_PROGRAM_US
+    }
+
+    fn has_room(&self, start: &Start, tests_max: usize) -> bool {
+        self.checks.len() < tests_max || self.checks.contains_key(&name_of(start))
     }
 
     /// Returns the tests to check a failure with; `None` if there is no check.
@@ -95,6 +120,7 @@ impl Interrupted {
             let program = self.of(start);
             program.to_repeat = to_repeat.iter().map(|test| programs::of_item(&test.item).1.to_owned()).collect();
             program.was_killed |= start.last_failure.is_empty();
+            program.passed_us = program.passed_us.max(start.company_us);
             // The nearest ones come first, and are dropped last.
             names.into_iter().rev().for_each(|name| program.add(name));
         }
@@ -143,6 +169,22 @@ impl Keeper {
         }
     }
 
+    /// Returns a pass if the check of a retry's pass has found a new failure. The test may not bear a second run.
+    pub(super) fn pass_despite_check(&mut self, start: &Start, result: &TestResult) -> Option<TestResult> {
+        let has_passed =
+            !start.last_failure.is_empty() && self.shared_program(start)?.passed_alone.remove(&start.token);
+        // With an exit code, the whole program has failed, as after a leak or a data race.
+        let is_new = result.outcome == Outcome::Failed && result.exit_code.is_none() && fails_otherwise(start, result);
+        (has_passed && is_new).then(|| TestResult {
+            outcome: Outcome::Passed,
+            message: format!(
+                "it passed alone, and then failed in a new place among the other tests: {}",
+                result.message
+            ),
+            ..result.clone()
+        })
+    }
+
     /// Notes the result of a test. Returns the tests to check it with, if it may have failed for lack of them.
     pub(super) fn lacking_company(
         &mut self,
@@ -160,7 +202,11 @@ impl Keeper {
             program.checks.insert(name_of(start), 0);
         }
         match result.outcome {
-            Outcome::Passed => program.note_pass(name_of(start)),
+            Outcome::Passed if !is_final && let Some(company) = program.check_pass(start, result) => {
+                return Some(company);
+            }
+            // A check adds no test that has not been counted.
+            Outcome::Passed => program.note_pass(name_of(start), result.wall_us.filter(|_| !was_checked).unwrap_or(0)),
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
             Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
             Outcome::Skipped if !skips_itself => {}
@@ -195,7 +241,7 @@ mod tests {
     #[test]
     fn checks_lose_killed_tests_and_then_end() {
         let mut program = Program::default();
-        program.note_pass("sound".into());
+        program.note_pass("sound".into(), 0);
         for name in ["once", "twice", "twice"] {
             program.note_kill(name.into());
         }
@@ -205,9 +251,23 @@ mod tests {
     }
 
     #[test]
+    fn long_program_is_not_repeated_for_a_pass_or_a_skip() {
+        let test = |last: &str| Start { item: "program test".into(), last_failure: last.into(), ..Start::default() };
+        let result = |outcome| TestResult { outcome, wall_us: Some(1), ..TestResult::default() };
+        for (wall_us, is_checked) in [(QUICK_PROGRAM_US - 1, true), (QUICK_PROGRAM_US, false)] {
+            let mut program = Program { was_stopped: true, ..Program::default() };
+            program.note_pass("sound".into(), wall_us);
+            assert!(program.doubts(&test(""), &result(Outcome::Failed)));
+            assert_eq!(program.doubts(&test(""), &result(Outcome::Skipped)), is_checked);
+            assert_eq!(program.check_pass(&test(""), &result(Outcome::Passed)), None);
+            assert_eq!(program.check_pass(&test("a.go:1"), &result(Outcome::Passed)).is_some(), is_checked);
+        }
+    }
+
+    #[test]
     fn only_a_kill_allows_any_number_of_checks() {
         let mut program = Program { was_stopped: true, ..Program::default() };
-        program.note_pass("sound".into());
+        program.note_pass("sound".into(), 0);
         let result = TestResult { outcome: Outcome::Failed, ..TestResult::default() };
         let test = |name: &str| Start { item: format!("program {name}"), ..Start::default() };
         for name in (0..CHECKED_TESTS_MAX).map(|number| number.to_string()) {

@@ -334,6 +334,8 @@ impl Keeper {
 
     /// Records the result of a test, unless it must run again among other tests or alone.
     fn settle(&mut self, slot_number: usize, mut current: Current, result: &TestResult, was_checked: bool) {
+        let passed = self.pass_despite_check(&current.start, result);
+        let result = passed.as_ref().unwrap_or(result);
         let company = self.lacking_company(&current.start, result, was_checked);
         if let Some(company) = company.filter(|_| !current.revoked) {
             let mut start = Start { company, ..current.start };

@@ -1,0 +1,60 @@
+//! Retries of cargo and Go. They run alone, and must not hide a failure that other tests of the program cause.
+
+use crate::company::{ONE_THREAD, cargo, go_on};
+use crate::support::Sandbox;
+
+#[test]
+fn retry_does_not_hide_a_failure_of_the_program() {
+    let leak = "func TestMain(m *testing.M) { m.Run(); if closed { os.Exit(1) } }\n\
+                func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) {}\n";
+    let late_panic = "var begun = make(chan bool, 1)\n\
+                      func TestA(t *testing.T) { closed = true; go func() { <-begun; panic(\"late\") }() }\n\
+                      func TestB(t *testing.T) { begun <- true; if closed { select {} } }\n";
+    for (tests, slots) in [(leak, &[][..]), (leak, &[2, 2]), (late_panic, &[])] {
+        let Some(done) = go_on(&Sandbox::new(), slots, tests, "--retries 2") else { return };
+        done.exits(1).says("2 selected = 1 passed + 1 failed").says("attempt 3");
+    }
+}
+
+#[test]
+fn program_that_fails_once_is_flaky() {
+    let tests = "func TestMain(m *testing.M) { m.Run(); if os.Mkdir(\"$NOTED\", 0700) == nil { os.Exit(1) } }\n\
+                 func TestA(t *testing.T) {}\nfunc TestB(t *testing.T) {}\n";
+    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1") else { return };
+    done.exits(0).says("2 selected = 1 passed + 1 flaky");
+}
+
+#[test]
+fn retry_does_not_hide_a_race_between_tests() {
+    // The file orders the two writes, but the race detector does not see that.
+    let tests = "func TestA(t *testing.T) { go func() { closed = true; os.Mkdir(\"$NOTED\", 0700) }(); awaits = true }\n\
+                 var awaits bool\n\
+                 func TestB(t *testing.T) { t.Run(\"x\", func(t *testing.T) {\n\
+                     for awaits && os.Remove(\"$NOTED\") != nil {}\nclosed = false }) }\n";
+    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1 -- -race") else { return };
+    done.exits(1).says("2 selected = 1 passed + 1 failed").says("race detected");
+}
+
+#[test]
+fn retry_does_not_hide_what_an_earlier_test_has_left() {
+    let tests =
+        "func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) { if closed { t.Fatal(\"shut\") } }\n";
+    for (slots, options) in
+        [(&[][..], ""), (&[2, 2], ""), (&[2, 2], "--confirm-failures off --retry-elsewhere require")]
+    {
+        let Some(done) = go_on(&Sandbox::new(), slots, tests, &format!("--retries 1 {options}")) else { return };
+        done.exits(1).says("2 selected = 1 passed + 1 failed").says("shut");
+    }
+    let tests = "#[test] fn a() { CLOSED.store(true, SeqCst) }\n#[test] fn b() { assert!(!CLOSED.load(SeqCst)) }\n";
+    let done = cargo(&Sandbox::new(), 0, tests, &format!("--retries 2 {ONE_THREAD}"));
+    done.exits(1).says("2 selected = 1 passed + 1 failed").says("attempt 3");
+}
+
+#[test]
+fn retry_that_can_pass_only_once_is_flaky() {
+    let tests = "func TestA(t *testing.T) {}\n\
+                 func TestB(t *testing.T) { if os.Mkdir(\"$NOTED\", 0700) == nil { t.Fatal(\"by chance\") }\n\
+                     if os.Mkdir(\"$NOTED/row\", 0700) != nil { t.Fatal(\"exists already\") } }\n";
+    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1") else { return };
+    done.exits(0).says("2 selected = 1 passed + 1 flaky");
+}
