@@ -155,7 +155,7 @@ fn pytest_crash_after_another_test_stays_a_crash() {
 }
 
 /// Shell commands that kill the test process, its runner and its keeper.
-const KILLS: [&str; 3] = [
+pub(crate) const KILLS: [&str; 3] = [
     "kill -9 $PPID",
     "kill -9 $(cut -d' ' -f4 /proc/$PPID/stat)",
     "kill -9 $(cut -d' ' -f4 /proc/$(cut -d' ' -f4 /proc/$PPID/stat)/stat)",
@@ -219,7 +219,7 @@ fn go_coverage_lost_in_a_kill_is_named() {
 }
 
 /// Returns a Go test that kills with this command, the first time that it runs.
-fn killing_once(kill: &str) -> String {
+pub(crate) fn killing_once(kill: &str) -> String {
     format!(
         "func TestKill(t *testing.T) {{ if os.Mkdir(\"$NOTED\", 0700) == nil {{\n\
          os.StartProcess(\"/bin/sh\", []string{{\"sh\", \"-c\", \"{kill}\"}}, &os.ProcAttr{{}}); select {{}} }} }}\n"

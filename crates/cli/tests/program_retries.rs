@@ -1,6 +1,6 @@
 //! Retries of cargo and Go. They run alone, and must not hide a failure that other tests of the program cause.
 
-use crate::company::{ONE_THREAD, cargo, go_on};
+use crate::company::{KILLS, ONE_THREAD, cargo, go_on, killing_once};
 use crate::support::Sandbox;
 
 #[test]
@@ -48,6 +48,16 @@ fn retry_does_not_hide_what_an_earlier_test_has_left() {
     let tests = "#[test] fn a() { CLOSED.store(true, SeqCst) }\n#[test] fn b() { assert!(!CLOSED.load(SeqCst)) }\n";
     let done = cargo(&Sandbox::new(), 0, tests, &format!("--retries 2 {ONE_THREAD}"));
     done.exits(1).says("2 selected = 1 passed + 1 failed").says("attempt 3");
+}
+
+/// The last attempt is on the first worker again, whose new keeper knows no other test.
+#[test]
+fn retry_gets_its_company_after_a_lost_keeper() {
+    let killed = killing_once(KILLS[2]).replace("select {} }", "select {} }; if closed { t.Fail() }");
+    let tests = format!("func TestA(t *testing.T) {{ closed = true }}\n{killed}");
+    let options = "--retries 1 --confirm-failures off --retry-elsewhere require";
+    let Some(done) = go_on(&Sandbox::new(), &[1, 1], &tests, options) else { return };
+    done.exits(1).says("2 selected = 1 passed + 1 failed");
 }
 
 #[test]

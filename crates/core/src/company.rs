@@ -90,6 +90,12 @@ fn runs_together(run: &Run, program: &str) -> bool {
     programs.any(|one| one.together && (one.name == program || one.name.is_empty()))
 }
 
+/// Returns true if this worker knows the other tests of the program: it had the first attempt, and that was not lost.
+pub(crate) fn is_known_to(task: &Task, worker: Option<&str>) -> bool {
+    let is_here = |first: &Attempt| Some(first.worker.as_str()) == worker && outcome_of(first) != Outcome::Lost;
+    task.attempts().first().is_some_and(is_here)
+}
+
 /// Returns true if the task is open, and its last attempt was interrupted.
 pub(crate) fn was_lost(task: &Task) -> bool {
     let last = task.attempts().last().map(outcome_of);

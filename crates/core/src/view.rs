@@ -135,9 +135,7 @@ pub fn lease(state: &State, at: TaskRef, was_doubtful: bool) -> Option<LeaseMess
         has_lost_check || company::needs_check(run, at.index, task) || company::has_left_its_cause(run, task, worker);
     let is_doubted = !spec.item.is_empty() && needs_check;
     let last_failure = company::last_failure(task, is_doubted).filter(|_| !spec.item.is_empty()).unwrap_or_default();
-    // The worker of the first attempt knows the program's other tests.
-    let first_worker = task.attempts().first().map(|first| first.worker.as_str());
-    let has_moved = !last_failure.is_empty() && first_worker != worker;
+    let has_moved = !last_failure.is_empty() && !company::is_known_to(task, worker);
     let company = match is_doubted || has_moved {
         true => company::of(run, at.index, &spec.item),
         false => company::before_loss(run, at.index, task, &spec.item),
