@@ -209,6 +209,17 @@ fn go_test_is_not_skipped_for_what_a_panic_has_taken() {
     done.exits(1).says("4 selected = 2 passed + 1 skipped + 1 failed");
 }
 
+/// The two parallel tests meet, so both are suspects of the crash.
+#[test]
+fn suspect_is_not_skipped_for_lack_of_an_earlier_test() {
+    let tests = "var meet = make(chan bool)\nfunc TestA(t *testing.T) { closed = true }\n\
+                 func TestB(t *testing.T) { t.Parallel(); if !closed { t.Skip() }\n\
+                     if os.Mkdir(\"$NOTED\", 0700) == nil { meet <- true; select {} } }\n\
+                 func TestC(t *testing.T) { t.Parallel(); if closed { <-meet }; os.Exit(3) }\n";
+    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--crash-retries 0 -- -parallel 2") else { return };
+    done.exits(1).says("3 selected = 2 passed + 1 crashed");
+}
+
 #[test]
 fn go_coverage_lost_in_a_kill_is_named() {
     for (option, is_named) in [("-cover", true), ("-coverprofile=cover.out", true), ("-short", false)] {

@@ -61,6 +61,14 @@ fn retry_gets_its_company_after_a_lost_keeper() {
 }
 
 #[test]
+fn retry_is_not_skipped_for_lack_of_an_earlier_test() {
+    let tests = "func TestA(t *testing.T) { closed = true }\n\
+                 func TestB(t *testing.T) { if !closed { t.Skip() }; if os.Mkdir(\"$NOTED\", 0700) == nil { t.Fail() } }\n";
+    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1") else { return };
+    done.exits(0).says("2 selected = 1 passed + 1 flaky");
+}
+
+#[test]
 fn retry_that_can_pass_only_once_is_flaky() {
     let tests = "func TestA(t *testing.T) {}\n\
                  func TestB(t *testing.T) { if os.Mkdir(\"$NOTED\", 0700) == nil { t.Fatal(\"by chance\") }\n\

@@ -62,7 +62,8 @@ impl Program {
     fn doubts(&self, start: &Start, result: &TestResult) -> bool {
         // Most retries fail in the same place, and are not worth repeating the program.
         let is_retry = !start.last_failure.is_empty();
-        let is_apart = if is_retry { fails_otherwise(start, result) } else { self.was_stopped };
+        let is_new = result.outcome == Outcome::Skipped || fails_otherwise(start, result);
+        let is_apart = if is_retry { is_new } else { self.was_stopped };
         let is_worth_it = match result.outcome {
             Outcome::Skipped => self.is_quick(result) && self.has_room(start, CHECKED_SKIPS_MAX),
             _ => self.has_room(start, CHECKED_TESTS_MAX),
@@ -193,7 +194,8 @@ impl Keeper {
         was_checked: bool,
     ) -> Option<Vec<String>> {
         // The failure of a suspect explains a crash, which a later pass must not undo.
-        let is_final = was_checked || start.confirms || result.after_tests || self.runners.suspects.has_crash(start);
+        let explains_crash = result.outcome != Outcome::Skipped && self.runners.suspects.has_crash(start);
+        let is_final = was_checked || start.confirms || result.after_tests || explains_crash;
         // Rust's tests are ignored by an attribute, but those of Go may skip themselves for lack of another one.
         let skips_itself = self.program(start).is_some_and(|program| program.dialect != "libtest");
         let program = self.shared_program(start)?;
@@ -209,6 +211,7 @@ impl Keeper {
             Outcome::Passed => program.note_pass(name_of(start), result.wall_us.filter(|_| !was_checked).unwrap_or(0)),
             Outcome::Crashed if result.signal == libc::SIGKILL.unsigned_abs() => program.note_kill(name_of(start)),
             Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
+            Outcome::Suspect => program.was_stopped = true,
             Outcome::Skipped if !skips_itself => {}
             // A suspect that crashes alone is the cause of the crash.
             Outcome::Crashed if start.isolate => {}
