@@ -17,6 +17,7 @@ func note(t *testing.T) {
     file.WriteString(t.Name() + "\n")
 }
 "#;
+const GO_MOD: (&str, &str) = ("go.mod", "module example.org/shop\n\ngo 1.19\n");
 const LEAKS: &str = "func TestLeaks(t *testing.T) { note(t); leaks = true }\n";
 const HOLDS: &str = "func TestHolds(t *testing.T) { hold(); note(t) }\n";
 
@@ -41,8 +42,7 @@ fn lose_worker(sandbox: &Sandbox, files: &[(&str, &str)], tests: u64, options: &
 
 fn lose_package(sandbox: &Sandbox, tests: &[&str], options: &str) -> Option<Moved> {
     let source = format!("{GO_HELPERS}{}", tests.concat());
-    let files = [("go.mod", "module example.org/shop\n\ngo 1.19\n"), ("shop_test.go", &source)];
-    has_go().then(|| lose_worker(sandbox, &files, tests.len() as u64, options))
+    has_go().then(|| lose_worker(sandbox, &[GO_MOD, ("shop_test.go", &source)], tests.len() as u64, options))
 }
 
 #[test]
@@ -78,6 +78,31 @@ fn package_begins_again_only_in_a_copy_of_the_project() {
         moved.run.wait().exits(0).says("2 selected = 2 passed");
         assert_eq!(sandbox.lines("noted/ran"), [vec!["TestFirst"; times], vec!["TestHolds"]].concat());
     }
+}
+
+/// The second worker is busy with one confirmation. So the next one and the rest wait there together.
+#[test]
+fn confirmation_does_not_take_the_repeated_tests() {
+    let tests = "func TestWaits(t *testing.T) { await(\"joined\"); if !leaks { hold() }; t.Fail() }\n\
+                 func TestFails(t *testing.T) { await(\"held\"); t.Fail() }\n\
+                 func TestSpoilt(t *testing.T) { note(t); await(\"lost\"); if leaks { t.Fail() } }\n";
+    let sandbox = Sandbox::new();
+    let source = format!("{GO_HELPERS}{LEAKS}{tests}");
+    if !has_go() {
+        return;
+    }
+    sandbox.write("noted/ran", "");
+    let nodes = Nodes::start(&sandbox, 1);
+    let first = nodes.worker(&sandbox, "a", "--slots 1");
+    let run = start_project(&sandbox, &[GO_MOD, ("shop_test.go", &source)], &format!("--cluster {}", nodes.all()));
+    until(|| !sandbox.lines("noted/ran").is_empty(), || run.stdout());
+    let _second = nodes.worker(&sandbox, "b", "--slots 1");
+    sandbox.write("noted/joined", "");
+    until(|| sandbox.path("noted/held").exists() && nodes.leased(&sandbox) == 3, || run.stdout());
+    drop(first.kill());
+    until(|| run.stdout().contains("attempt 1 lost") && nodes.leased(&sandbox) == 3, || run.stdout());
+    sandbox.write("noted/lost", "");
+    run.wait().exits(1).says("4 selected = 1 passed + 3 failed");
 }
 
 #[test]

@@ -15,6 +15,7 @@ use super::super::needs::Needs;
 use super::super::spawn::Failure;
 use super::super::state::{Keeper, Now};
 use super::doubt::company_of;
+use super::interrupted::take_to_repeat;
 use super::parts::in_parts;
 use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share, tests_per_process_max};
 use super::process::{CanWait, Origin, Runner, Stage, Stay};
@@ -149,7 +150,8 @@ impl Keeper {
         batch
     }
 
-    pub(super) fn feed(&mut self, slot: usize, batch: Vec<Start>, now: Now) {
+    pub(super) fn feed(&mut self, slot: usize, mut batch: Vec<Start>, now: Now) {
+        let to_repeat = take_to_repeat(&mut batch);
         let Some(first) = batch.first() else { return };
         self.end_hold(slot, now);
         let run = first.task.unwrap_or_default().run;
@@ -203,11 +205,7 @@ impl Keeper {
             })
             .collect();
         let alone = runner.isolated || program.as_ref().is_some_and(|program| program.alone);
-        let company = match (items[0].in_order, alone) {
-            (true, _) => company_of(&batch),
-            (false, false) => self.runners.interrupted.take_to_repeat(first),
-            (false, true) => Vec::new(),
-        };
+        let company = if items[0].in_order { company_of(&batch) } else { to_repeat };
         let program = program.as_ref().map(|program| Program::of(program_of(first), program));
         let parts = in_parts(Batch { items, program, alone, company, more: false });
         let told = parts.into_iter().all(|part| hub.tell(runner.id, &KeeperMessage::Run(part)));

@@ -24,8 +24,6 @@ struct Program {
     passed_us: u64,
     /// Tokens of the retries that have passed alone, and wait for their check.
     passed_alone: BTreeSet<u64>,
-    /// Names of the tests of a lost worker that the next batch repeats.
-    to_repeat: Vec<String>,
     /// True after a kill from outside.
     was_killed: bool,
     /// True after a test has ended its process, or has reached its time limit.
@@ -117,20 +115,12 @@ impl Interrupted {
     pub(in super::super) fn resume(&mut self, start: &mut Start) {
         if !start.confirms && !start.company.is_empty() {
             let names = std::mem::take(&mut start.company);
-            let to_repeat = std::mem::take(&mut start.group_before);
             let program = self.of(start);
-            program.to_repeat = to_repeat.iter().map(|test| programs::of_item(&test.item).1.to_owned()).collect();
             program.was_killed |= start.last_failure.is_empty();
             program.passed_us = program.passed_us.max(start.company_us);
             // The nearest ones come first, and are dropped last.
             names.into_iter().rev().for_each(|name| program.add(name));
         }
-    }
-
-    /// Returns the tests to repeat in the batch of this test. They are named once, because one of them may hang.
-    pub(super) fn take_to_repeat(&mut self, start: &Start) -> Vec<String> {
-        let program = self.0.get_mut(&run_of(start)).and_then(|programs| programs.get_mut(program_of(start)));
-        program.map(|program| std::mem::take(&mut program.to_repeat)).unwrap_or_default()
     }
 
     pub(super) fn forget(&mut self, run: u64) {
@@ -222,6 +212,13 @@ impl Keeper {
         }
         None
     }
+}
+
+/// Takes the names of a lost worker's tests that this batch repeats. They are named once, because one of them may hang.
+pub(super) fn take_to_repeat(batch: &mut [Start]) -> Vec<String> {
+    let tests = batch.iter_mut().flat_map(|start| std::mem::take(&mut start.group_before));
+    let names: BTreeSet<String> = tests.map(|test| programs::of_item(&test.item).1.to_owned()).collect();
+    names.into_iter().collect()
 }
 
 /// Returns true if the test fails or crashes now, and its last attempt has failed in another way.

@@ -64,6 +64,10 @@ impl Keeper {
 
     /// Takes the names out of a lease. A local run keeps its data when it is resumed, so tests would add theirs twice.
     pub(in super::super) fn note_moved_group(&mut self, start: &mut Start) {
+        if self.program(start).is_some() {
+            // The batch of this test repeats them.
+            return;
+        }
         let tests = std::mem::take(&mut start.group_before);
         if !tests.is_empty() && self.has_other_workers(run_of(start)) {
             let known = self.runners.moved_groups.named.entry((run_of(start), start.group)).or_default();
