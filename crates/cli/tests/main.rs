@@ -48,6 +48,7 @@ mod pytest_order;
 mod pytest_output;
 mod pytest_process_limit;
 mod pytest_reload;
+mod pytest_repeats;
 mod pytest_retries;
 mod pytest_servers;
 mod pytest_skips;

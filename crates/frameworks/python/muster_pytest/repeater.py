@@ -103,6 +103,7 @@ class Repeater:
                 self.watchdog.start(min(own_s, limits.BEFORE_ONE_S), runner.words.descriptor)
             sequence.add(name)
             sequence.board.begin_repeat(sequence.last)
+            runner.connection.send({"type": "repeat", "item": name})
             runner.allure.hold()
             try:
                 runner.run_protocol(test, visits.next_item(runner, following, next_name))

@@ -68,6 +68,11 @@ pub enum RunnerMessage {
     },
     /// The test in flight has set up fixtures that it shares with others.
     SetUp {},
+    /// A test of a suite that has its result begins again, because the next one may need it.
+    Repeat {
+        /// Its name.
+        item: String,
+    },
     /// A test of the batch's company has begun or ended.
     Companion {},
     /// A test program has died. The runner starts nothing until the keeper has stopped what it has left behind.

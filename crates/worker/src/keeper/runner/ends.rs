@@ -175,29 +175,48 @@ impl Keeper {
         if !runner.stopping {
             self.runner_died_idle(&runner.run_id, &how_it_ended(process));
         }
-        if let Some(template) = self.runners.templates.get_mut(&runner.run_id) {
-            template.note_bad_end(process, &runner.stdio_path);
+        let Some(template) = self.runners.templates.get_mut(&runner.run_id) else { return };
+        match &runner.repeats {
+            // The plain tool runs no test twice, so this says nothing against the suite.
+            Some(item) if !is_killed_from_outside(process) => template.say(&format!(
+                "{item} ended its process or hung when it ran again for a later test ({}). It keeps its result, but \
+                 coverage may lack the tests of that process",
+                how_it_ended(process)
+            )),
+            _ => template.note_bad_end(process, &runner.stdio_path),
         }
     }
 }
 
 impl Template {
+    /// From here on, the output belongs to the template's end, which a worker sends to the client.
+    pub(super) fn begin_last_output(&mut self) {
+        let size = || std::fs::metadata(&self.output_path).map_or(0, |file| file.len());
+        self.printed_before_end.get_or_insert_with(size);
+    }
+
+    fn say(&mut self, line: &str) {
+        self.begin_last_output();
+        if printed_to(&self.output_path).and_then(|mut output| writeln!(output, "muster: {line}")).is_err() {
+            complain(line);
+        }
+    }
+
     /// Adds the reasons for fewer processes to the output of the template's end.
-    pub(super) fn explain_idle_slots(&self) {
+    pub(super) fn explain_idle_slots(&mut self) {
         let of_load =
             |error| format!("tests stayed in one process, because another one could not load the suite: {error}");
         let of_stuck = |what| format!("{what}, so fewer slots were used");
-        for line in self.second_load.error.iter().map(of_load).chain(self.stuck.iter().map(of_stuck)) {
-            if printed_to(&self.output_path).and_then(|mut output| writeln!(output, "muster: {line}")).is_err() {
-                complain(&line);
-            }
-        }
+        let lines: Vec<String> =
+            self.second_load.error.iter().map(of_load).chain(self.stuck.iter().map(of_stuck)).collect();
+        lines.iter().for_each(|line| self.say(line));
     }
 
     /// Takes the exit code and the output of a runner that has ended badly outside of a test. No test fails for it.
     pub(super) fn note_bad_end(&mut self, process: &Attempt, stdio_path: &Path) {
         let (code, signal) = process.root_status();
-        if signal == libc::SIGKILL.unsigned_abs() && process.cause() == StopCause::Unspecified {
+        self.begin_last_output();
+        if is_killed_from_outside(process) {
             // A kill from outside says nothing about the suite.
             self.lost = Some((code, signal));
         } else {
@@ -216,6 +235,10 @@ impl Template {
             complain(&format!("the output of a runner is lost: {}: {error}", self.output_path.display()));
         }
     }
+}
+
+fn is_killed_from_outside(process: &Attempt) -> bool {
+    process.root_status().1 == libc::SIGKILL.unsigned_abs() && process.cause() == StopCause::Unspecified
 }
 
 fn how_it_ended(process: &Attempt) -> String {

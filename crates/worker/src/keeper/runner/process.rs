@@ -60,8 +60,8 @@ pub(crate) struct Template {
     pub(super) deaths: u32,
     /// True if the template must end after its last runner.
     pub(super) ending: bool,
-    /// Size of the file at `output_path` when the template was told to end.
-    pub(super) printed_before_end: u64,
+    /// Size of the file at `output_path` when the template was told to end, or before muster's first line in it.
+    pub(super) printed_before_end: Option<u64>,
     /// Worst exit code of the runners that were told to stop.
     pub(super) runners_exit_code: i32,
     /// Exit code and signal of an earlier template or a killed runner, whose reports were lost.
@@ -206,6 +206,8 @@ pub(crate) struct Runner {
     pub(super) gathers: Stay,
     /// In a batch with companions: time when one of them last began, or any test ended, on the monotonic clock.
     pub(super) companion_ms: Option<u64>,
+    /// Name of the test of a suite that it runs again, until its next test starts.
+    pub(super) repeats: Option<String>,
     /// Time when its program died, as long as it waits for the end of the leftovers.
     pub(super) program_died_ms: Option<u64>,
     /// Time limit and grace of each companion, in milliseconds. They also apply once its own tests have ended.

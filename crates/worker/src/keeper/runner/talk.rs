@@ -100,6 +100,9 @@ impl Keeper {
             }
             Some(RunnerMessage::Start { token }) => return self.test_begins(slot, now, token),
             Some(RunnerMessage::SetUp {}) => return self.test_has_set_up(slot),
+            Some(RunnerMessage::Repeat { item }) => {
+                self.slots[slot].runner.iter_mut().for_each(|runner| runner.repeats = Some(item.clone()));
+            }
             Some(RunnerMessage::Companion {}) => self.companion_moved(slot, now),
             Some(RunnerMessage::Died {}) => return self.program_died(slot, now),
             Some(RunnerMessage::Database { shared }) => self.note_database(slot, shared),
@@ -229,6 +232,7 @@ impl Keeper {
     fn test_begins(&mut self, slot_number: usize, now: Now, token: u64) -> io::Result<()> {
         let slot = &mut self.slots[slot_number];
         let (Some(runner), Some(process)) = (&mut slot.runner, &mut slot.attempt) else { return Ok(()) };
+        runner.repeats = None;
         let Some(start) = runner.take_fed(token) else {
             if runner.recalled {
                 // The runner reads the recall next, and does not begin the test.

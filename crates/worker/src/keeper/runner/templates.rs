@@ -64,7 +64,7 @@ impl Keeper {
             lists: !collect_socket.is_empty(),
             deaths: 0,
             ending: false,
-            printed_before_end: 0,
+            printed_before_end: None,
             stuck: None,
             runners_exit_code: 0,
             lost: None,
@@ -215,7 +215,7 @@ impl Keeper {
         let Some(template) = self.runners.templates.get_mut(run_id) else { return self.tell_ended(never_ran(run_id)) };
         if !template.ending {
             template.ending = true;
-            template.printed_before_end = std::fs::metadata(&template.output_path).map_or(0, |file| file.len());
+            template.begin_last_output();
             template.explain_idle_slots();
         }
         let id = template.id;
@@ -419,7 +419,7 @@ fn end_of(template: &Template, exit_code: i32, signal: u32) -> RunnersEnded {
         signal,
         run: *run,
         output_path,
-        output_from: template.printed_before_end,
+        output_from: template.printed_before_end.unwrap_or(0),
     }
 }
 
