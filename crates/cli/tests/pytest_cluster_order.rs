@@ -70,6 +70,14 @@ fn second_worker_repeats_what_the_check_has_needed() {
 }
 
 #[test]
+fn second_worker_does_not_skip_for_lack_of_an_earlier_file() {
+    let flaky = "if not stock(): pytest.skip('needs an earlier test')\n    \
+                 if not os.path.exists(checked): os.mkdir(checked); assert False";
+    let Some((_, done)) = run(&[FILLS, ("b", flaky)], "") else { return };
+    done.exits(0).says("2 selected = 1 passed + 1 flaky");
+}
+
+#[test]
 fn check_repeats_a_test_that_awaits_its_own() {
     let tests = [FILLS, ("b", "stock().append(stock()[0])"), ("c", "assert len(stock()) == 2")];
     let Some((_, done)) = run(&tests, "-- -x") else { return };

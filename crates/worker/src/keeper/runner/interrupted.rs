@@ -60,8 +60,7 @@ impl Program {
     fn doubts(&self, start: &Start, result: &TestResult) -> bool {
         // Most retries fail in the same place, and are not worth repeating the program.
         let is_retry = !start.last_failure.is_empty();
-        let is_new = result.outcome == Outcome::Skipped || fails_otherwise(start, result);
-        let is_apart = if is_retry { is_new } else { self.was_stopped };
+        let is_apart = if is_retry { fails_otherwise(start, result) } else { self.was_stopped };
         let is_worth_it = match result.outcome {
             Outcome::Skipped => self.is_quick(result) && self.has_room(start, CHECKED_SKIPS_MAX),
             _ => self.has_room(start, CHECKED_TESTS_MAX),
@@ -221,12 +220,13 @@ pub(super) fn take_to_repeat(batch: &mut [Start]) -> Vec<String> {
     names.into_iter().collect()
 }
 
-/// Returns true if the test fails or crashes now, and its last attempt has failed in another way.
+/// Returns true if the test fails, crashes or skips itself now, and its last attempt has failed in another way.
 pub(super) fn fails_otherwise(start: &Start, result: &TestResult) -> bool {
     match result.outcome {
         _ if start.last_failure.is_empty() => false,
         Outcome::Failed => start.last_failure != format!("{}:{}", result.file, result.line),
-        outcome => outcome == Outcome::Crashed && !start.has_crashed,
+        Outcome::Crashed => !start.has_crashed,
+        outcome => outcome == Outcome::Skipped,
     }
 }
 
