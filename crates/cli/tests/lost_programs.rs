@@ -31,7 +31,7 @@ struct Moved {
 fn lose_worker(sandbox: &Sandbox, files: &[(&str, &str)], tests: u64, options: &str) -> Moved {
     sandbox.write("noted/ran", "");
     let nodes = Nodes::start(sandbox, 1);
-    let first = nodes.worker(sandbox, "a", "--slots 1");
+    let first = nodes.worker(sandbox, "a", "--slots 2");
     let run = start_project(sandbox, files, &format!("--cluster {} {options}", nodes.all()));
     until(|| sandbox.path("noted/held").exists() && nodes.leased(sandbox) == tests - 1, || run.stdout());
     drop(first.kill());
@@ -103,6 +103,19 @@ fn confirmation_does_not_take_the_repeated_tests() {
     until(|| run.stdout().contains("attempt 1 lost") && nodes.leased(&sandbox) == 3, || run.stdout());
     sandbox.write("noted/lost", "");
     run.wait().exits(1).says("4 selected = 1 passed + 3 failed");
+}
+
+/// The retry of the crash is lost too. It is the first lost test, but has a company of its own.
+#[test]
+fn lost_retry_does_not_take_the_company_of_the_rest() {
+    let tests = "func TestFills(t *testing.T) { filled = true }\nvar filled bool\n\
+                 func TestCrashes(t *testing.T) { if os.Mkdir(\"$NOTED/crashed\", 0700) != nil { hold() }; os.Exit(3) }\n\
+                 func TestNeeds(t *testing.T) { await(\"lost\"); if !filled { t.Fail() } }\n";
+    let (sandbox, source) = (Sandbox::new(), format!("{GO_HELPERS}{tests}"));
+    if has_go() {
+        let moved = lose_worker(&sandbox, &[GO_MOD, ("shop_test.go", &source)], 3, "--confirm-failures off");
+        moved.run.wait().exits(1).says("3 selected = 2 passed + 1 crashed");
+    }
 }
 
 #[test]

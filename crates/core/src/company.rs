@@ -112,7 +112,9 @@ pub(crate) fn before_loss(run: &Run, index: u32, task: &Task, item: &str) -> Vec
         return Vec::new();
     };
     let others = || others_of_program(run, index, item);
-    if !was_killed && others().take_while(|(at, _)| *at < index).any(|(_, task)| was_lost(task)) {
+    // A test that is checked gets names of its own, and may run elsewhere.
+    let brings_names = |(at, task): (u32, &Task)| was_lost(task) && !needs_check(run, at, task);
+    if !was_killed && others().take_while(|(at, _)| *at < index).any(brings_names) {
         return Vec::new();
     }
     let passed = others().filter(|(_, task)| task.attempts().last().map(outcome_of) == Some(Outcome::Passed));
