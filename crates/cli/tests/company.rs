@@ -410,6 +410,16 @@ fn check_goes_on_without_a_test_that_hangs_in_it() {
     done.exits(1).says("4 selected = 2 passed + 1 failed + 1 timed_out");
 }
 
+#[test]
+fn crash_gets_a_new_check_after_a_hang_in_the_first() {
+    let tests = "func TestA(t *testing.T) { closed = true }\nfunc TestB(t *testing.T) { panic(1) }\n\
+                 func TestC(t *testing.T) { if !closed { t.FailNow() }\n\
+                     pipe, end, _ := os.Pipe(); defer end.Close(); pipe.Read([]byte{0}) }\n\
+                 func TestD(t *testing.T) { if !closed { os.Exit(3) } }\n";
+    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--timeout 2s") else { return };
+    done.exits(1).says("4 selected = 2 passed + 1 failed + 1 timed_out");
+}
+
 /// The server notes its process id, and the next start fails while that process exists. The second one ignores SIGTERM.
 /// The third one is often in an exec, where it shows no environment.
 #[test]

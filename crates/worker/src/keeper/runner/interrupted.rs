@@ -202,8 +202,8 @@ impl Keeper {
             Outcome::Suspect if result.crash.is_empty() => program.note_kill(name_of(start)),
             Outcome::Suspect => program.was_stopped = true,
             Outcome::Skipped if !skips_itself => {}
-            // A suspect that crashes alone is the cause of the crash.
-            Outcome::Crashed if start.isolate => {}
+            // A suspect that crashes alone is the cause of the crash. A test whose check was abandoned runs alone too.
+            Outcome::Crashed if start.isolate && !program.checks.contains_key(&name_of(start)) => {}
             Outcome::Failed | Outcome::Crashed | Outcome::Skipped if !is_final && program.doubts(start, result) => {
                 return program.check(name_of(start));
             }

@@ -8,7 +8,7 @@ use muster_frameworks::runner_protocol::{Outcome, TestResult};
 use muster_proto::v1::{Start, TaskRef};
 
 use super::pick::program_of;
-use super::waiting::run_of;
+use super::waiting::{index_of, run_of};
 
 /// Added to a signal to make an exit code, as shells do.
 const SIGNAL_BASE: i32 = 128;
@@ -41,9 +41,10 @@ impl Suspects {
         has_passed.then(|| TestResult { outcome: Outcome::Failed, message, exit_code, ..result.clone() })
     }
 
-    /// Returns true if the program of this test has a crash that is not explained yet.
+    /// Returns true if this test is a suspect of a crash that is not explained yet.
     pub(super) fn has_crash(&self, start: &Start) -> bool {
-        !self.0.is_empty() && self.0.contains_key(&(run_of(start), program_of(start).to_owned()))
+        let crash = || self.0.get(&(run_of(start), program_of(start).to_owned()));
+        !self.0.is_empty() && crash().is_some_and(|(_, left)| left.contains(&index_of(start)))
     }
 
     pub(super) fn forget(&mut self, run: u64) {
@@ -62,6 +63,15 @@ mod tests {
         assert_eq!([0, 1].map(|index| suspects.judge(TaskRef::at(1, index), "p", &suspect)), [None, None]);
         let alone = |index: u32| TestResult { outcome: outcomes[index as usize], ..TestResult::default() };
         [0, 1].map(|index| suspects.judge(TaskRef::at(1, index), "p", &alone(index)).is_some())
+    }
+
+    #[test]
+    fn only_a_suspect_can_explain_a_crash() {
+        let mut suspects = Suspects::default();
+        let suspect = TestResult { outcome: Outcome::Suspect, crash: "signal 11".into(), ..TestResult::default() };
+        suspects.judge(TaskRef::at(1, 0), "p", &suspect);
+        let test = |index| Start { task: Some(TaskRef::at(1, index)), item: "p test".into(), ..Start::default() };
+        assert_eq!([0, 1].map(|index| suspects.has_crash(&test(index))), [true, false]);
     }
 
     #[test]
