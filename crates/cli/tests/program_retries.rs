@@ -60,6 +60,19 @@ fn retry_gets_its_company_after_a_lost_keeper() {
     done.exits(1).says("2 selected = 1 passed + 1 failed");
 }
 
+/// One retry kills the keeper, so the two failures lose their first retries, or the keeper that knew their company.
+#[test]
+fn lost_retries_keep_their_company() {
+    let killer = killing_once(KILLS[2]).replacen('{', "{ if closed { t.Fatal() }\n", 1);
+    let tests = format!(
+        "func TestA(t *testing.T) {{ closed = true }}\n{killer}func TestB(t *testing.T) {{ if closed {{ t.Fail() }} }}\n"
+    );
+    for slots in [&[][..], &[1]] {
+        let Some(done) = go_on(&Sandbox::new(), slots, &tests, "--retries 2") else { return };
+        done.exits(1).says("3 selected = 1 passed + 2 failed");
+    }
+}
+
 #[test]
 fn retry_is_not_skipped_for_lack_of_an_earlier_test() {
     let tests = "func TestA(t *testing.T) { closed = true }\n\

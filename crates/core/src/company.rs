@@ -41,8 +41,10 @@ pub(crate) fn is_own_crash(attempt: &Attempt) -> bool {
 }
 
 /// Returns how the last attempt has failed: `FILE:LINE`, or `died`. The worker compares the next failure with it.
-pub(crate) fn last_failure(task: &Task, is_doubted: bool) -> Option<String> {
-    let last = task.attempts().last()?;
+/// In a program, a retry that was interrupted is still a retry.
+pub(crate) fn last_failure(run: &Run, task: &Task, is_doubted: bool) -> Option<String> {
+    let counts = |attempt: &&Attempt| !(run.has_programs() && is_interrupted(attempt));
+    let last = task.attempts().iter().rfind(counts).or(task.attempts().last())?;
     if has_ended_process(last) || (is_doubted && outcome_of(last) != Outcome::Failed) {
         return Some("died".to_owned());
     }
@@ -90,16 +92,19 @@ fn runs_together(run: &Run, program: &str) -> bool {
     programs.any(|one| one.together && (one.name == program || one.name.is_empty()))
 }
 
-/// Returns true if this worker knows the other tests of the program: it had the first attempt, and that was not lost.
-pub(crate) fn is_known_to(task: &Task, worker: Option<&str>) -> bool {
-    let is_here = |first: &Attempt| Some(first.worker.as_str()) == worker && outcome_of(first) != Outcome::Lost;
-    task.attempts().first().is_some_and(is_here)
+/// Returns true if this worker knows the other tests of the program. On a cluster, it may have been restarted unnoticed.
+pub(crate) fn is_known_to(run: &Run, task: &Task, worker: Option<&str>) -> bool {
+    let is_here = |attempt: &Attempt| Some(attempt.worker.as_str()) == worker && outcome_of(attempt) != Outcome::Lost;
+    run.options().workspace.is_none() && task.attempts().iter().all(is_here)
+}
+
+fn is_interrupted(attempt: &Attempt) -> bool {
+    matches!(outcome_of(attempt), Outcome::Lost | Outcome::Preempted)
 }
 
 /// Returns true if the task is open, and its last attempt was interrupted.
 pub(crate) fn was_lost(task: &Task) -> bool {
-    let last = task.attempts().last().map(outcome_of);
-    task.result().is_none() && matches!(last, Some(Outcome::Lost | Outcome::Preempted))
+    task.result().is_none() && task.attempts().last().is_some_and(is_interrupted)
 }
 
 /// Returns the names of the tests that have passed in a program that was interrupted, the nearest ones if there are many.
@@ -112,8 +117,9 @@ pub(crate) fn before_loss(run: &Run, index: u32, task: &Task, item: &str) -> Vec
         return Vec::new();
     };
     let others = || others_of_program(run, index, item);
-    // A test that is checked gets names of its own, and may run elsewhere.
-    let brings_names = |(at, task): (u32, &Task)| was_lost(task) && !needs_check(run, at, task);
+    // A retry or a check gets names of its own, and may run elsewhere.
+    let is_first_try = |at, task| !needs_check(run, at, task) && last_failure(run, task, false).is_none();
+    let brings_names = |(at, task)| was_lost(task) && is_first_try(at, task);
     if !was_killed && others().take_while(|(at, _)| *at < index).any(brings_names) {
         return Vec::new();
     }

@@ -134,8 +134,9 @@ pub fn lease(state: &State, at: TaskRef, was_doubtful: bool) -> Option<LeaseMess
     let needs_check =
         has_lost_check || company::needs_check(run, at.index, task) || company::has_left_its_cause(run, task, worker);
     let is_doubted = !spec.item.is_empty() && needs_check;
-    let last_failure = company::last_failure(task, is_doubted).filter(|_| !spec.item.is_empty()).unwrap_or_default();
-    let has_moved = !last_failure.is_empty() && !company::is_known_to(task, worker);
+    let last_failure =
+        company::last_failure(run, task, is_doubted).filter(|_| !spec.item.is_empty()).unwrap_or_default();
+    let has_moved = !last_failure.is_empty() && !company::is_known_to(run, task, worker);
     let company = match is_doubted || has_moved {
         true => company::of(run, at.index, &spec.item),
         false => company::before_loss(run, at.index, task, &spec.item),

@@ -154,8 +154,7 @@ impl Keeper {
         let to_repeat = take_to_repeat(&mut batch);
         let Some(first) = batch.first() else { return };
         self.end_hold(slot, now);
-        let run = first.task.unwrap_or_default().run;
-        let group = batch.last().map_or(0, |start| start.group);
+        let (run, group) = (run_of(first), batch.last().map_or(0, |start| start.group));
         let (whole, others) = (self.stays_whole(run, group), self.can_go_elsewhere(first));
         let leads_until = self.first_open_elsewhere(run, slot);
         let whole_groups: Vec<u32> =

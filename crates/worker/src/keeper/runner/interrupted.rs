@@ -24,6 +24,8 @@ struct Program {
     passed_us: u64,
     /// Tokens of the retries that have passed alone, and wait for their check.
     passed_alone: BTreeSet<u64>,
+    /// True if a first attempt has ended here. So the names that come with a retry are known already.
+    has_run_here: bool,
     /// True after a kill from outside.
     was_killed: bool,
     /// True after a test has ended its process, or has reached its time limit.
@@ -115,6 +117,9 @@ impl Interrupted {
         if !start.confirms && !start.company.is_empty() {
             let names = std::mem::take(&mut start.company);
             let program = self.of(start);
+            if program.has_run_here && !start.last_failure.is_empty() {
+                return;
+            }
             program.was_killed |= start.last_failure.is_empty();
             program.passed_us = program.passed_us.max(start.company_us);
             // The nearest ones come first, and are dropped last.
@@ -188,6 +193,7 @@ impl Keeper {
         // Rust's tests are ignored by an attribute, but those of Go may skip themselves for lack of another one.
         let skips_itself = self.program(start).is_some_and(|program| program.dialect != "libtest");
         let program = self.shared_program(start)?;
+        program.has_run_here |= start.last_failure.is_empty();
         if was_checked && result.outcome == Outcome::Failed {
             // Its retry may need checks of its own.
             program.checks.insert(name_of(start), 0);
