@@ -81,6 +81,18 @@ fn retry_is_not_skipped_for_lack_of_an_earlier_test() {
     done.exits(0).says("2 selected = 1 passed + 1 flaky");
 }
 
+/// It had a process of its own, and a repetition would lack the lock.
+#[test]
+fn test_with_a_lock_is_not_repeated_for_a_retry() {
+    let tests = "func TestLocks(t *testing.T) { if os.Mkdir(\"$NOTED.locked\", 0700) != nil { os.Mkdir(\"$NOTED/again\", 0700) } }\n\
+                 func TestFlaky(t *testing.T) { if os.Mkdir(\"$NOTED\", 0700) == nil { t.Fail() } }\n";
+    let sandbox = Sandbox::new();
+    sandbox.write("project/muster.toml", "[[override]]\ntests = '*TestLocks'\nlocks = ['db']\n");
+    let Some(done) = go_on(&sandbox, &[], tests, "--retries 1") else { return };
+    done.exits(0).says("2 selected = 1 passed + 1 flaky");
+    assert!(!sandbox.path("noted/again").exists());
+}
+
 #[test]
 fn retry_that_can_pass_only_once_is_flaky() {
     let tests = "func TestA(t *testing.T) {}\n\

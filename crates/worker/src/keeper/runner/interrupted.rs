@@ -164,7 +164,7 @@ impl Keeper {
         }
     }
 
-    /// Returns a pass if the check of a retry's pass has found a new failure. The test may not bear a second run.
+    /// Returns a pass if the check of a retry's pass has found a new failure. Some tests cannot run twice.
     pub(super) fn pass_despite_check(&mut self, start: &Start, result: &TestResult) -> Option<TestResult> {
         let has_passed =
             !start.last_failure.is_empty() && self.shared_program(start)?.passed_alone.remove(&start.token);
@@ -199,6 +199,8 @@ impl Keeper {
             program.checks.insert(name_of(start), 0);
         }
         match result.outcome {
+            // It has a process of its own, and a repetition would lack its locks.
+            Outcome::Passed if start.has_locks => {}
             Outcome::Passed if !is_final && let Some(company) = program.check_pass(start, result) => {
                 return Some(company);
             }
