@@ -1,4 +1,4 @@
-//! Groups of a suite, and programs, that go on in a new process, as when their worker was lost or drained. Without the earlier tests of
+//! Groups and programs that go on in a new process, as when their worker was lost or drained. Without the earlier tests of
 //! its group, a test may pass that always fails. So its lease names them, and they run again.
 
 use muster_proto::limits::COMPANY_BYTES_MAX;
