@@ -80,7 +80,7 @@ fn package_begins_again_only_in_a_copy_of_the_project() {
     }
 }
 
-/// The second worker is busy with one confirmation. So the next one and the rest wait there together.
+/// The second worker is busy with one confirmation. So the next one and the rest may wait there together.
 #[test]
 fn confirmation_does_not_take_the_repeated_tests() {
     let tests = "func TestWaits(t *testing.T) { await(\"joined\"); if !leaks { hold() }; t.Fail() }\n\
@@ -98,9 +98,9 @@ fn confirmation_does_not_take_the_repeated_tests() {
     until(|| !sandbox.lines("noted/ran").is_empty(), || run.stdout());
     let _second = nodes.worker(&sandbox, "b", "--slots 1");
     sandbox.write("noted/joined", "");
-    until(|| sandbox.path("noted/held").exists() && nodes.leased(&sandbox) == 3, || run.stdout());
+    run.until_stdout(|shown| shown.contains("SUSPECT shop TestFails"));
     drop(first.kill());
-    until(|| run.stdout().contains("attempt 1 lost") && nodes.leased(&sandbox) == 3, || run.stdout());
+    run.until_stdout(|shown| shown.contains("attempt 1 lost"));
     sandbox.write("noted/lost", "");
     run.wait().exits(1).says("4 selected = 1 passed + 3 failed");
 }

@@ -92,12 +92,6 @@ fn runs_together(run: &Run, program: &str) -> bool {
     programs.any(|one| one.together && (one.name == program || one.name.is_empty()))
 }
 
-/// Returns true if this worker knows the other tests of the program. On a cluster, it may have been restarted unnoticed.
-pub(crate) fn is_known_to(run: &Run, task: &Task, worker: Option<&str>) -> bool {
-    let is_here = |attempt: &Attempt| Some(attempt.worker.as_str()) == worker && outcome_of(attempt) != Outcome::Lost;
-    run.options().workspace.is_none() && task.attempts().iter().all(is_here)
-}
-
 fn is_interrupted(attempt: &Attempt) -> bool {
     matches!(outcome_of(attempt), Outcome::Lost | Outcome::Preempted)
 }
