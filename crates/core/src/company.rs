@@ -4,7 +4,7 @@
 use muster_proto::limits::COMPANY_BYTES_MAX;
 use muster_proto::v1::{Attempt, Outcome};
 
-use crate::limits::{EARLIER_FILES_TESTS_MAX, EARLIER_FILES_US};
+use crate::limits::{EARLIER_FILES_TESTS_MAX, EARLIER_FILES_US, RETRIES_WITH_COMPANY_MAX};
 use crate::schedule;
 use crate::state::task::outcome_of;
 use crate::state::{Run, Task};
@@ -90,6 +90,13 @@ pub(crate) fn time_of(run: &Run, index: u32, item: &str, tests: usize) -> u64 {
 fn runs_together(run: &Run, program: &str) -> bool {
     let mut programs = run.options().runner.iter().flat_map(|runner| &runner.programs);
     programs.any(|one| one.together && (one.name == program || one.name.is_empty()))
+}
+
+/// Returns true if a retry can do without the names of its program's tests, because this worker has run them. It may
+/// have a new keeper that knows none of them, so this is assumed only where the names would cost too much.
+pub(crate) fn is_known_to(run: &Run, task: &Task, worker: Option<&str>) -> bool {
+    let is_here = |attempt: &Attempt| Some(attempt.worker.as_str()) == worker && outcome_of(attempt) != Outcome::Lost;
+    run.retried > RETRIES_WITH_COMPANY_MAX && task.attempts().iter().all(is_here)
 }
 
 fn is_interrupted(attempt: &Attempt) -> bool {

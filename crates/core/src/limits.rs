@@ -102,6 +102,8 @@ pub const CIRCUIT_REASON_BYTES_MAX: usize = 512;
 pub const EARLIER_FILES_US: u64 = 30_000_000;
 /// Earlier tests in which those files are looked for.
 pub const EARLIER_FILES_TESTS_MAX: usize = 10_000;
+/// Retried tasks of a run up to which each retry names the tests of its program, even to the worker that has run them.
+pub const RETRIES_WITH_COMPANY_MAX: u64 = 50;
 /// Time of the earlier tests that are repeated when their group moves to another worker.
 pub const MOVED_GROUP_US: u64 = 30_000_000;
 /// Tests of other groups after which no further member of such a group is looked for.

@@ -136,16 +136,15 @@ pub fn lease(state: &State, at: TaskRef, was_doubtful: bool) -> Option<LeaseMess
     let is_doubted = !spec.item.is_empty() && needs_check;
     let last_failure =
         company::last_failure(run, task, is_doubted).filter(|_| !spec.item.is_empty()).unwrap_or_default();
-    // Even the worker of the first attempt may have a new keeper, which knows no other test.
-    let is_retry = !last_failure.is_empty();
-    let company = match is_doubted || is_retry {
+    let may_have_moved = !last_failure.is_empty() && !company::is_known_to(run, task, worker);
+    let company = match is_doubted || may_have_moved {
         true => company::of(run, at.index, &spec.item),
         false => company::before_loss(run, at.index, task, &spec.item),
     };
     let confirms = is_doubted && (run.is_suite() || !company.is_empty());
     let group_before = match worker {
         Some(worker) if run.is_suite() => moved_groups::to_repeat(run, at.index, task, worker),
-        _ if is_doubted || is_retry || company.is_empty() => Vec::new(),
+        _ if is_doubted || may_have_moved || company.is_empty() => Vec::new(),
         _ => moved_groups::of_lost_program(run, at.index, task, &spec.item),
     };
     let files =
@@ -169,7 +168,7 @@ pub fn lease(state: &State, at: TaskRef, was_doubtful: bool) -> Option<LeaseMess
         has_crashed: confirms && task.attempts().last().is_some_and(company::is_own_crash),
         has_lost_check,
         last_failure,
-        company_us: if is_retry { company::time_of(run, at.index, &spec.item, company.len()) } else { 0 },
+        company_us: if may_have_moved { company::time_of(run, at.index, &spec.item, company.len()) } else { 0 },
         company,
         earlier_files: files(Ran::OnItsWorker),
         files_elsewhere: files(Ran::Elsewhere),
