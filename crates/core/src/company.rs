@@ -44,7 +44,7 @@ pub(crate) fn is_own_crash(attempt: &Attempt) -> bool {
 /// In a program, a retry that was interrupted is still a retry.
 pub(crate) fn last_failure(run: &Run, task: &Task, is_doubted: bool) -> Option<String> {
     let counts = |attempt: &&Attempt| !(run.has_programs() && is_interrupted(attempt));
-    let last = task.attempts().iter().rfind(counts).or(task.attempts().last())?;
+    let last = task.attempts().iter().rfind(counts).or_else(|| task.attempts().last())?;
     if has_ended_process(last) || (is_doubted && outcome_of(last) != Outcome::Failed) {
         return Some("died".to_owned());
     }
