@@ -86,11 +86,13 @@ fn retry_is_not_skipped_for_lack_of_an_earlier_test() {
 fn test_with_a_lock_is_not_repeated_for_a_retry() {
     let tests = "func TestLocks(t *testing.T) { if os.Mkdir(\"$NOTED.locked\", 0700) != nil { os.Mkdir(\"$NOTED/again\", 0700) } }\n\
                  func TestFlaky(t *testing.T) { if os.Mkdir(\"$NOTED\", 0700) == nil { t.Fail() } }\n";
-    let sandbox = Sandbox::new();
-    sandbox.write("project/muster.toml", "[[override]]\ntests = '*TestLocks'\nlocks = ['db']\n");
-    let Some(done) = go_on(&sandbox, &[], tests, "--retries 1") else { return };
-    done.exits(0).says("2 selected = 1 passed + 1 flaky");
-    assert!(!sandbox.path("noted/again").exists());
+    for slots in [&[][..], &[1, 1]] {
+        let sandbox = Sandbox::new();
+        sandbox.write("project/muster.toml", "[[override]]\ntests = '*TestLocks'\nlocks = ['db']\n");
+        let Some(done) = go_on(&sandbox, slots, tests, "--retries 1") else { return };
+        done.exits(0).says("2 selected = 1 passed + 1 flaky");
+        assert!(!sandbox.path("noted/again").exists(), "workers: {slots:?}");
+    }
 }
 
 #[test]

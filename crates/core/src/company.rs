@@ -68,10 +68,12 @@ pub(crate) fn of(run: &Run, index: u32, item: &str) -> Vec<String> {
     let (mut bytes, takes_all) = (0, run.task(index).is_some_and(|task| task.attempts().iter().any(has_ended_process)));
     let mut name = |index: u32| {
         let task = run.task(index)?;
-        let item = task.spec().item;
-        let (_, name) = item.split_once(' ').filter(|(of, _)| *of == program)?;
+        let spec = task.spec();
+        let (_, name) = spec.item.split_once(' ').filter(|(of, _)| *of == program)?;
         bytes += name.len();
-        (bytes <= COMPANY_BYTES_MAX).then(|| (takes_all || !has_died(task)).then(|| name.to_owned()))
+        // A test with a lock has a process of its own, and a repetition would lack the lock.
+        let is_company = (takes_all || !has_died(task)) && !spec.exclusive && spec.locks.is_empty();
+        (bytes <= COMPANY_BYTES_MAX).then(|| is_company.then(|| name.to_owned()))
     };
     let mut names: Vec<String> = (0..index).rev().map_while(&mut name).flatten().collect();
     names.reverse();
