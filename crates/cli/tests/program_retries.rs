@@ -100,6 +100,8 @@ fn retry_that_can_pass_only_once_is_flaky() {
     let tests = "func TestA(t *testing.T) {}\n\
                  func TestB(t *testing.T) { if os.Mkdir(\"$NOTED\", 0700) == nil { t.Fatal(\"by chance\") }\n\
                      if os.Mkdir(\"$NOTED/row\", 0700) != nil { t.Fatal(\"exists already\") } }\n";
-    let Some(done) = go_on(&Sandbox::new(), &[], tests, "--retries 1") else { return };
+    let sandbox = Sandbox::new();
+    let Some(done) = go_on(&sandbox, &[], tests, "--retries 1 --events events.json") else { return };
     done.exits(0).says("2 selected = 1 passed + 1 flaky");
+    assert!(sandbox.read("project/events.json").contains("among the other tests: exists already"));
 }
