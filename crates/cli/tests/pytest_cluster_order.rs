@@ -70,7 +70,7 @@ fn second_worker_repeats_what_the_check_has_needed() {
 }
 
 #[test]
-fn second_worker_does_not_skip_for_lack_of_an_earlier_file() {
+fn skip_on_second_worker_widens_the_check() {
     let flaky = "if not stock(): pytest.skip('needs an earlier test')\n    \
                  if not os.path.exists(checked): os.mkdir(checked); assert False";
     let Some((_, done)) = run(&[FILLS, ("b", flaky)], "") else { return };

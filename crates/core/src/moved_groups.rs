@@ -1,5 +1,5 @@
-//! Groups and programs that go on in a new process, as when their worker was lost or drained. Without the earlier tests of
-//! its group, a test may pass that always fails. So its lease names them, and they run again.
+//! Groups and programs that go on in a new process, as when their worker was lost or drained. Without the
+//! earlier tests of its group, a test may pass that always fails. So its lease names them, and they run again.
 
 use muster_proto::limits::COMPANY_BYTES_MAX;
 use muster_proto::v1::workspace_spec::Source;

@@ -244,6 +244,8 @@ fn name_of(start: &Start) -> String {
 
 #[cfg(test)]
 mod tests {
+    use muster_proto::v1::EarlierTest;
+
     use super::*;
 
     #[test]
@@ -256,6 +258,19 @@ mod tests {
         assert_eq!(program.check("fails".into()).expect("a check"), ["sound", "once"]);
         assert_eq!(program.check("fails".into()).expect("a check"), ["sound", "fails"]);
         assert!((0..COMPANY_CHECKS_MAX).any(|_| program.check("fails".into()).is_none()));
+    }
+
+    #[test]
+    fn only_the_rest_repeats_lost_tests_and_once() {
+        let group_before = vec![EarlierTest { item: "program passed".into(), ..EarlierTest::default() }];
+        let confirmation = Start { item: "program failed".into(), confirms: true, ..Start::default() };
+        let mut rest =
+            Start { item: "program lost".into(), company: vec!["passed".into()], group_before, ..Start::default() };
+        Interrupted::default().resume(&mut rest);
+        let mut rest = [rest];
+        assert!(take_to_repeat(&mut [confirmation]).is_empty());
+        assert_eq!(take_to_repeat(&mut rest), ["passed"]);
+        assert!(take_to_repeat(&mut rest).is_empty());
     }
 
     #[test]
