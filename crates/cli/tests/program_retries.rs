@@ -1,6 +1,6 @@
 //! Retries of cargo and Go. They run alone, and must not hide a failure that other tests of the program cause.
 
-use crate::company::{KILLS, ONE_THREAD, cargo, go_on, killing_once};
+use crate::company::{KILLS, ONE_THREAD, cargo, go_on, has_go, killing_once, start_project};
 use crate::support::Sandbox;
 
 #[test]
@@ -104,4 +104,33 @@ fn retry_that_can_pass_only_once_is_flaky() {
     let Some(done) = go_on(&sandbox, &[], tests, "--retries 1 --events events.json") else { return };
     done.exits(0).says("2 selected = 1 passed + 1 flaky");
     assert!(sandbox.read("project/events.json").contains("among the other tests: exists already"));
+}
+
+/// The setup takes longer than the pauses before all retries, so most of them are due together.
+#[test]
+fn failed_setup_is_not_repeated_for_each_test() {
+    let main = "func TestMain(m *testing.M) { os.CreateTemp(\"$NOTED\", \"\"); time.Sleep(300 * time.Millisecond)\n\
+                println(\"no database\"); os.Exit(1) }\n";
+    let tests: String = (0..20).map(|number| format!("func Test{number}(t *testing.T) {{}}\n")).collect();
+    let source = format!("package shop\nimport (\"os\"; \"testing\"; \"time\")\n{main}{tests}");
+    if !has_go() {
+        return;
+    }
+    let sandbox = Sandbox::new();
+    std::fs::create_dir(sandbox.path("noted")).expect("a writable directory");
+    let done = start_project(&sandbox, &[("go.mod", "module shop\n"), ("shop_test.go", &source)], "--slots 1").wait();
+    done.exits(1).says("20 selected = 0 passed + 20 crashed").says("no database");
+    let starts = std::fs::read_dir(sandbox.path("noted")).expect("it was made").count();
+    assert!((2..10).contains(&starts), "{starts} starts");
+}
+
+#[test]
+fn setup_that_fails_once_is_flaky() {
+    let tests = "func TestMain(m *testing.M) { if os.Mkdir(\"$NOTED\", 0700) == nil { os.Exit(1) }; m.Run() }\n\
+                 func TestA(t *testing.T) { closed = true }\n\
+                 func TestB(t *testing.T) { if !closed { t.Fatal(\"needs TestA\") } }\n";
+    for slots in [&[][..], &[2, 2]] {
+        let Some(done) = go_on(&Sandbox::new(), slots, tests, "") else { return };
+        done.exits(0).says("2 selected = 0 passed + 2 flaky");
+    }
 }

@@ -286,6 +286,27 @@ fn lease_has_needs_and_alone_flag() {
 }
 
 #[test]
+fn crash_before_all_tests_does_not_isolate() {
+    let runner = Some(RunnerSpec { programs: vec![TestProgram::default()], ..Default::default() });
+    let options = RunOptions { runner, crash_retries: 3, ..Default::default() };
+    let item = TaskSpec { name: "a".into(), item: "p a".into(), ..Default::default() };
+    let mut world = World::with_run(options, vec![item]);
+    world.register_as(hello("w", 1, 1));
+    world.schedule();
+    for (phase, is_alone) in [("setup", false), ("", true), ("setup", true)] {
+        let (task, held) = (TaskRef::at(1, 0), world.lease(0));
+        let detail = TestDetail { phase: phase.into(), ..Default::default() };
+        let mut report =
+            AttemptReport { task: Some(task), token: held.token, detail: Some(detail), ..Default::default() };
+        report.set_outcome(Outcome::Crashed);
+        let session = held.session;
+        world.apply(Kind::FinishAttempts(FinishAttempts { session, reports: vec![report] })).expect("taken");
+        world.schedule();
+        assert_eq!(view::lease(&world.state, task, false).expect("leased").isolate, is_alone, "{phase}");
+    }
+}
+
+#[test]
 fn isolated_rerun_uses_no_budget() {
     let runner = Some(RunnerSpec { programs: vec![TestProgram::default()], ..Default::default() });
     let options = RunOptions { runner, ..Default::default() };

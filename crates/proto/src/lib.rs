@@ -25,6 +25,8 @@ pub mod v1 {
 
 /// Property of a test that did not fail: the offset from which its output is printed. Reports leave it out.
 pub const SHOWN_FROM: &str = "muster.shown_from";
+/// Phase of a test that has ended before its own code began.
+pub const SETUP_PHASE: &str = "setup";
 
 /// Metadata key of a refusal: the milliseconds after which the caller should retry. The name comes from gRPC.
 pub const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";

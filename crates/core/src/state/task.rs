@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_proto::Message;
 use muster_proto::v1::{Attempt, Outcome, Resource, TaskResult, TaskSpec};
+use muster_proto::{Message, SETUP_PHASE};
 
 use crate::limits::TASK_ATTEMPTS_KEPT_MAX;
 use crate::time::LogTime;
@@ -267,7 +267,8 @@ impl Task {
     pub fn goes_alone(&self) -> bool {
         let suspect = |attempt: &Attempt| attempt.report.as_ref().is_some_and(|report| report.suspect);
         let unfinished = |outcome: Outcome| matches!(outcome, Outcome::Lost | Outcome::Preempted | Outcome::Env);
-        let last = self.attempts.iter().rev().find(|attempt| suspect(attempt) || !unfinished(outcome_of(attempt)));
+        let has_run = |attempt: &Attempt| !unfinished(outcome_of(attempt)) && !died_before_tests(attempt);
+        let last = self.attempts.iter().rev().find(|attempt| suspect(attempt) || has_run(attempt));
         last.is_some_and(|attempt| suspect(attempt) || outcome_of(attempt) == Outcome::Crashed)
     }
 
@@ -288,6 +289,12 @@ impl Task {
         self.attempts.reserve_exact(1);
         self.attempts.push(attempt);
     }
+}
+
+/// No test is to blame for such a crash, and a process for each one would repeat a setup that may take minutes.
+fn died_before_tests(attempt: &Attempt) -> bool {
+    let detail = attempt.report.as_ref().and_then(|report| report.detail.as_ref());
+    outcome_of(attempt) == Outcome::Crashed && detail.is_some_and(|detail| detail.phase == SETUP_PHASE)
 }
 
 /// Returns the outcome of an ended attempt.

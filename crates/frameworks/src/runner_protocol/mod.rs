@@ -7,7 +7,7 @@ mod from_runner;
 
 pub use from_keeper::{Batch, EarlierTest, Item, KeeperMessage, Place, Program};
 pub use from_runner::{Expectation, Hello, Ordered, Outcome, RunnerMessage, TestResult};
-pub use muster_proto::SHOWN_FROM;
+pub use muster_proto::{SETUP_PHASE, SHOWN_FROM};
 
 /// Most fields have their default value, and are left out of a message then.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use muster_frameworks::go::arguments::SKIPPED_BY_FAIL_FAST;
 use muster_frameworks::go::cover;
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format, GoNote, GoWrites};
-use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
+use muster_frameworks::runner_protocol::{Item, Outcome, Program, SETUP_PHASE, TestResult};
 
 use super::coverage;
 use super::flags::TestFlags;
@@ -389,7 +389,7 @@ impl<'a> BatchProcess<'a> {
         Ok(())
     }
 
-    /// Handles a program that reported no test at all. It would do so again, so the tests are not retried. If a
+    /// Handles a program that reported no test at all. The phase lets the retries of its tests share a process. If a
     /// `TestMain` ends successfully, Go sees nothing to run.
     fn none_began(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
         let message = format!("its program ended with {} before it reported a test{}", how(end), self.why());
@@ -399,7 +399,7 @@ impl<'a> BatchProcess<'a> {
             let result = if end.code == Some(0) {
                 test.gone(Outcome::Skipped, &message)
             } else {
-                ended_with(test.gone(Outcome::Crashed, &message), end)
+                ended_with(TestResult { phase: SETUP_PHASE.to_owned(), ..test.gone(Outcome::Crashed, &message) }, end)
             };
             runner.ended(result)?;
         }
