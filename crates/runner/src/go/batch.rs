@@ -14,8 +14,9 @@ use super::flags::TestFlags;
 use super::main_output::{self, BEFORE, SHUFFLED};
 use super::reason::Sources;
 use super::test::{EXIT_FAILED, Stage, Test};
+use super::time_limit::TimeLimit;
 use crate::child::End;
-use crate::limits::{GO_LATE_MAX, NOBODYS_BYTES_MAX, SETTLE_MAX};
+use crate::limits::{NOBODYS_BYTES_MAX, SETTLE_MAX};
 use crate::outputs::Held;
 use crate::runner::Runner;
 use crate::stream::{Step, Stream};
@@ -37,7 +38,7 @@ pub(super) struct BatchProcess<'a> {
     /// Names of the running tests, as of the last output. Searching all tests for each line would take quadratic time.
     in_flight: BTreeSet<String>,
     sources: Sources,
-    began: Instant,
+    limit: TimeLimit,
     /// Number of tests that have ended in this process.
     ended: usize,
     /// Number of ended tests that failed, and below it the name of the first one.
@@ -69,6 +70,7 @@ impl<'a> BatchProcess<'a> {
         program: &'a Program,
         asked: &'a TestFlags,
         alone: bool,
+        limit: TimeLimit,
         tests: &'a mut BTreeMap<String, Test>,
     ) -> Self {
         Self {
@@ -78,7 +80,7 @@ impl<'a> BatchProcess<'a> {
             tests,
             in_flight: BTreeSet::new(),
             sources: Sources::default(),
-            began: Instant::now(),
+            limit,
             ended: 0,
             failed: 0,
             first_failed: String::new(),
@@ -110,6 +112,7 @@ impl<'a> BatchProcess<'a> {
                 stream.settle(&mut events);
                 settled_at = Instant::now();
             }
+            let has_run = events.iter().any(|event| matches!(event, Event::Started { .. }));
             for event in events.drain(..) {
                 self.event(runner, event)?;
             }
@@ -123,12 +126,13 @@ impl<'a> BatchProcess<'a> {
                 let decided = self.tests.get_mut(name).filter(|test| test.undecided() == Some(Duration::ZERO));
                 decided.map_or(Ok(()), |test| test.begin(runner))?;
             }
+            self.limit.note_tests(has_run, !self.finished && !self.in_flight.is_empty(), Instant::now());
             match step {
-                Step::More => {}
-                Step::Silence if self.left().is_some_and(|left| left.is_zero()) => {
-                    self.death = Some(format!("it still ran {} s after its -timeout", GO_LATE_MAX.as_secs()));
+                Step::More | Step::Silence if self.death.is_none() && self.is_overdue() => {
+                    self.death = Some(self.limit.reason());
                     stream.kill();
                 }
+                Step::More => {}
                 Step::Silence => self.settle(runner)?,
                 Step::Over(end) => {
                     drop(termination);
@@ -160,15 +164,13 @@ impl<'a> BatchProcess<'a> {
             .iter()
             .filter_map(|name| self.tests.get(name)?.undecided())
             .chain(settles)
-            .chain(self.left())
+            .chain(self.limit.left(Instant::now()).filter(|_| self.death.is_none()))
             .min()
     }
 
-    /// Returns the time until the process is killed, as `go test` does it. The program's own time limit does not cover
-    /// what happens after the tests.
-    fn left(&self) -> Option<Duration> {
-        let until = self.asked.timeout?.saturating_add(GO_LATE_MAX);
-        self.death.is_none().then(|| until.saturating_sub(self.began.elapsed()))
+    /// Returns true if the process has reached its time limit. That is a failure, which no crash retry may hide.
+    fn is_overdue(&self) -> bool {
+        self.limit.left(Instant::now()) == Some(Duration::ZERO)
     }
 
     /// Handles a program that has no more tests but takes time to end. That time must not count for the last test.
@@ -359,7 +361,7 @@ impl<'a> BatchProcess<'a> {
         let mut held = Held::default();
         held.add(item, &self.nobodys);
         let message = format!("after its tests, the program ended with {}{}", how(end), self.why());
-        let outcome = if end.code.is_some() { Outcome::Failed } else { Outcome::Crashed };
+        let outcome = if end.code.is_some() || self.is_overdue() { Outcome::Failed } else { Outcome::Crashed };
         let before = result.output_bytes;
         let mut spoilt = ended_with(TestResult { outcome, message, after_tests: true, ..result }, end);
         held.keep(item, &mut spoilt);
@@ -393,13 +395,14 @@ impl<'a> BatchProcess<'a> {
     /// `TestMain` ends successfully, Go sees nothing to run.
     fn none_began(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
         let message = format!("its program ended with {} before it reported a test{}", how(end), self.why());
+        let outcome = if self.is_overdue() { Outcome::Failed } else { Outcome::Crashed };
         for mut test in std::mem::take(self.tests).into_values() {
             test.begin(runner)?;
             test.held.add(&test.item, &self.nobodys);
             let result = if end.code == Some(0) {
                 test.gone(Outcome::Skipped, &message)
             } else {
-                ended_with(TestResult { phase: SETUP_PHASE.to_owned(), ..test.gone(Outcome::Crashed, &message) }, end)
+                ended_with(TestResult { phase: SETUP_PHASE.to_owned(), ..test.gone(outcome, &message) }, end)
             };
             runner.ended(result)?;
         }

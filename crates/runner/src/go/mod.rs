@@ -14,11 +14,13 @@ mod subtest_logs;
 mod test;
 #[cfg(test)]
 mod tests;
+mod time_limit;
 mod whole;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use muster_frameworks::go::arguments::first_argument;
 use muster_frameworks::go::pattern;
@@ -30,6 +32,7 @@ use crate::selection::{is_all, split_off_later};
 use batch::BatchProcess;
 use flags::TestFlags;
 use test::Test;
+use time_limit::TimeLimit;
 
 /// Option that selects the tests.
 const RUN: &str = "-test.run=";
@@ -56,11 +59,13 @@ pub(crate) fn execute(runner: &mut Runner, program: &Program, alone: bool, items
     }
     let mut tests: BTreeMap<String, Test> =
         named.into_iter().map(|(name, item)| (name, Test::new(item, alone || asked.verbose))).collect();
+    let timeout_ms = tests.values().map(|test| test.item.timeout_ms).max().unwrap_or(0);
     while !tests.is_empty() {
         let rest = split_off_later(&mut tests, program, alone, GO_NAMES_BYTES_MAX);
         let mut program = told(program, &asked, profile.as_deref(), tests.keys().map(String::as_str));
         let _dir = coverage::give_dir(runner, &mut program)?;
-        BatchProcess::new(&program, &asked, alone, &mut tests).run(runner)?;
+        let limit = TimeLimit::new(asked.timeout, Duration::from_millis(timeout_ms), Instant::now());
+        BatchProcess::new(&program, &asked, alone, limit, &mut tests).run(runner)?;
         tests.extend(rest);
     }
     Ok(())
