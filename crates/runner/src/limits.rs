@@ -55,7 +55,7 @@ pub(crate) const GO_NAMES_BYTES_MAX: usize = 120 << 10;
 pub(crate) const LIBTEST_NAMES_BYTES_MAX: usize = 512 << 10;
 /// Maximum time by which a Go program may exceed its `-timeout`, as in `go test`.
 pub(crate) const GO_LATE_MAX: Duration = Duration::from_secs(60);
-/// Maximum time without a running test in a Go program that has only `--timeout`. `go test` kills a program after it.
+/// Maximum time of a hang that `--timeout` does not cover, without `-timeout`. `go test` kills a program after it.
 pub(crate) const GO_BETWEEN_TESTS_MAX: Duration = Duration::from_mins(11);
 /// Size of the beginning of a Go file in which the lines that log messages are looked up.
 pub(crate) const GO_SOURCE_BYTES_MAX: u64 = 16 << 20;

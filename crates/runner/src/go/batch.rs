@@ -39,6 +39,8 @@ pub(super) struct BatchProcess<'a> {
     in_flight: BTreeSet<String>,
     sources: Sources,
     limit: TimeLimit,
+    /// True if it was killed at its limit. That counts as a failure, because a crash retry could hide the hang.
+    was_overdue: bool,
     /// Number of tests that have ended in this process.
     ended: usize,
     /// Number of ended tests that failed, and below it the name of the first one.
@@ -81,6 +83,7 @@ impl<'a> BatchProcess<'a> {
             in_flight: BTreeSet::new(),
             sources: Sources::default(),
             limit,
+            was_overdue: false,
             ended: 0,
             failed: 0,
             first_failed: String::new(),
@@ -112,7 +115,7 @@ impl<'a> BatchProcess<'a> {
                 stream.settle(&mut events);
                 settled_at = Instant::now();
             }
-            let has_run = events.iter().any(|event| matches!(event, Event::Started { .. }));
+            let has_moved = events.iter().any(|event| matches!(event, Event::Started { .. } | Event::Ended(_)));
             for event in events.drain(..) {
                 self.event(runner, event)?;
             }
@@ -126,10 +129,13 @@ impl<'a> BatchProcess<'a> {
                 let decided = self.tests.get_mut(name).filter(|test| test.undecided() == Some(Duration::ZERO));
                 decided.map_or(Ok(()), |test| test.begin(runner))?;
             }
-            self.limit.note_tests(has_run, !self.finished && !self.in_flight.is_empty(), Instant::now());
+            let is_limited =
+                self.in_flight.iter().any(|name| self.tests.get(name).is_some_and(Test::is_in_first_round));
+            self.limit.note_tests(has_moved, is_limited && !self.finished, Instant::now());
             match step {
-                Step::More | Step::Silence if self.death.is_none() && self.is_overdue() => {
-                    self.death = Some(self.limit.reason());
+                Step::More | Step::Silence if self.left() == Some(Duration::ZERO) => {
+                    self.was_overdue = true;
+                    self.death.get_or_insert_with(|| self.limit.reason());
                     stream.kill();
                 }
                 Step::More => {}
@@ -164,13 +170,13 @@ impl<'a> BatchProcess<'a> {
             .iter()
             .filter_map(|name| self.tests.get(name)?.undecided())
             .chain(settles)
-            .chain(self.limit.left(Instant::now()).filter(|_| self.death.is_none()))
+            .chain(self.left())
             .min()
     }
 
-    /// Returns true if the process has reached its time limit. That is a failure, which no crash retry may hide.
-    fn is_overdue(&self) -> bool {
-        self.limit.left(Instant::now()) == Some(Duration::ZERO)
+    /// Returns the time until the process is killed.
+    fn left(&self) -> Option<Duration> {
+        self.limit.left(Instant::now()).filter(|_| !self.was_overdue)
     }
 
     /// Handles a program that has no more tests but takes time to end. That time must not count for the last test.
@@ -278,7 +284,7 @@ impl<'a> BatchProcess<'a> {
     }
 
     fn has_timed_out(&self) -> bool {
-        self.death.as_deref().is_some_and(|death| death.contains(TIMED_OUT))
+        self.was_overdue || self.death.as_deref().is_some_and(|death| death.contains(TIMED_OUT))
     }
 
     fn over(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
@@ -361,7 +367,7 @@ impl<'a> BatchProcess<'a> {
         let mut held = Held::default();
         held.add(item, &self.nobodys);
         let message = format!("after its tests, the program ended with {}{}", how(end), self.why());
-        let outcome = if end.code.is_some() || self.is_overdue() { Outcome::Failed } else { Outcome::Crashed };
+        let outcome = if end.code.is_some() || self.was_overdue { Outcome::Failed } else { Outcome::Crashed };
         let before = result.output_bytes;
         let mut spoilt = ended_with(TestResult { outcome, message, after_tests: true, ..result }, end);
         held.keep(item, &mut spoilt);
@@ -395,7 +401,7 @@ impl<'a> BatchProcess<'a> {
     /// `TestMain` ends successfully, Go sees nothing to run.
     fn none_began(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
         let message = format!("its program ended with {} before it reported a test{}", how(end), self.why());
-        let outcome = if self.is_overdue() { Outcome::Failed } else { Outcome::Crashed };
+        let outcome = if self.was_overdue { Outcome::Failed } else { Outcome::Crashed };
         for mut test in std::mem::take(self.tests).into_values() {
             test.begin(runner)?;
             test.held.add(&test.item, &self.nobodys);

@@ -99,6 +99,10 @@ impl Test {
         self.stage == Stage::Running
     }
 
+    pub(super) fn is_in_first_round(&self) -> bool {
+        self.rounds == 0
+    }
+
     pub(super) fn goes(&mut self, stage: Stage) {
         if self.is_running() {
             self.ran += self.since.elapsed();

@@ -64,12 +64,13 @@ fn early_death_restarts_are_limited() {
     assert_eq!(said.iter().filter(|line| line.contains("crashed") && line.contains("no database")).count(), 2);
 }
 
-/// Like `told_of` for one test, with a limit for the time outside of it.
-fn told_within(max: Duration, script: &str) -> Vec<String> {
+/// Like `told_of` for one test, with a limit that begins at the first output.
+fn told_within(max: Duration, rounds: usize, script: &str) -> Vec<String> {
     let execute = |runner: &mut Runner, program: &Program, mut items: Vec<Item>| {
         let mut tests = BTreeMap::from([("TestA".to_owned(), Test::new(items.remove(0), false))]);
-        let limit = TimeLimit::BetweenTests { since: None, max };
-        BatchProcess::new(program, &TestFlags::of(program), false, limit, &mut tests).run(runner)
+        let (mut asked, limit) = (TestFlags::of(program), TimeLimit::BetweenTests { since: None, max });
+        asked.rounds = rounds;
+        BatchProcess::new(program, &asked, false, limit, &mut tests).run(runner)
     };
     run_script(script, &["TestA"], execute).said
 }
@@ -77,16 +78,24 @@ fn told_within(max: Duration, script: &str) -> Vec<String> {
 #[test]
 fn hang_before_the_tests_fails_them() {
     for wait in ["exec sleep 1000", "while :; do echo no database; done"] {
-        let said = told_within(Duration::ZERO, &format!("echo connecting; {wait}"));
-        assert!(said[1].starts_with("result 1 failed") && said[1].contains("outside of its tests"), "{said:?}");
+        let said = told_within(Duration::ZERO, 1, &format!("echo connecting; {wait}"));
+        assert!(said[1].starts_with("result 1 failed") && said[1].contains("no test began or ended"), "{said:?}");
     }
 }
 
 #[test]
 fn hang_after_the_tests_fails_the_last_one() {
     let script = r"printf '%s\n' '=== RUN   TestA' '--- PASS: TestA (0.00s)' PASS >all; cat all; exec sleep 1000";
-    let said = told_within(Duration::from_millis(100), script).pop().expect("a result");
-    assert!(said.starts_with("result 1 failed after its tests") && said.contains("outside of its tests"), "{said}");
+    let said = told_within(Duration::from_millis(100), 1, script).pop().expect("a result");
+    assert!(said.starts_with("result 1 failed after its tests") && said.contains("no test began or ended"), "{said}");
+}
+
+#[test]
+fn hang_in_a_later_round_fails_its_test() {
+    let script = r"printf '%s\n' '=== RUN   TestA' '--- PASS: TestA (0.00s)' '=== RUN   TestA' >all
+        cat all; exec sleep 1000";
+    let said = told_within(Duration::ZERO, 2, script).pop().expect("a result");
+    assert!(said.starts_with("result 1 failed no test began or ended"), "{said}");
 }
 
 #[test]

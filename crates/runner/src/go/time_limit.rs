@@ -12,7 +12,7 @@ pub(super) enum TimeLimit {
         began: Instant,
         timeout: Duration,
     },
-    /// For the time in which no test runs. The keeper limits the tests.
+    /// For the time in which no test begins, ends or is limited by the keeper. That limits only first rounds.
     BetweenTests {
         since: Option<Instant>,
         max: Duration,
@@ -30,10 +30,10 @@ impl TimeLimit {
         }
     }
 
-    /// Notes whether a test has run since the last call, and whether one runs now.
-    pub(super) fn note_tests(&mut self, has_run: bool, is_running: bool, now: Instant) {
+    /// Notes whether a test has begun or ended since the last call, and whether the keeper limits one now.
+    pub(super) fn note_tests(&mut self, has_moved: bool, is_limited: bool, now: Instant) {
         if let Self::BetweenTests { since, .. } = self {
-            *since = (!is_running).then(|| since.filter(|_| !has_run).unwrap_or(now));
+            *since = (!is_limited).then(|| since.filter(|_| !has_moved).unwrap_or(now));
         }
     }
 
@@ -51,7 +51,7 @@ impl TimeLimit {
     pub(super) fn reason(self) -> String {
         match self {
             Self::BetweenTests { max, .. } => {
-                format!("it ran for {} s outside of its tests; to allow more, add -- -timeout 1h", max.as_secs())
+                format!("no test began or ended for {} s; to allow more, add -- -timeout 1h", max.as_secs())
             }
             _ => format!("it still ran {} s after its -timeout", GO_LATE_MAX.as_secs()),
         }
