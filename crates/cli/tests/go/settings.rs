@@ -77,3 +77,16 @@ fn import_paths_work_in_a_workspace() {
     module.sandbox.write("go.work", "go 1.19\nuse (\n\t./one\n)\n");
     module.muster(&["run", "m/p"]).exits(0).says("1 selected = 1 passed");
 }
+
+/// The runner limits hangs only if the program has a `-timeout`, even one of zero.
+#[test]
+fn own_timeout_of_zero_leaves_no_limit() {
+    let Some(module) = module(".") else { return };
+    let tests = "package p\nimport (\"os\"; \"testing\")\n\
+                 func TestA(t *testing.T) { _, has := t.Deadline(); t.Log(\"deadline\", has, os.Args) }\n";
+    module.sandbox.write("p/p_test.go", tests);
+    let run = |flags: &[&str]| module.muster(&[&["run", "--timeout", "1m", "--", "-v"], flags].concat()).exits(0);
+    run(&[]).says("deadline false").says("-test.timeout=0s");
+    run(&["-timeout=0"]).says("deadline false").does_not_say("-test.timeout");
+    run(&["-timeout=1h", "-timeout=0"]).says("deadline false");
+}

@@ -93,8 +93,10 @@ const WITHOUT_VALUE: [&str; 19] = [
 /// Flags whose value may begin with a dash.
 const WITH_ANY_VALUE: [&str; 6] = ["asmflags", "gccgoflags", "gcflags", "ldflags", "run", "skip"];
 
-/// Flag that removes the time limit for all tests of a package together.
-pub const NO_TIMEOUT: &str = "-timeout=0";
+/// Flag that removes the time limit for all tests of a package together. Its unit tells it from a user's `-timeout=0`.
+pub const NO_TIMEOUT: &str = "-timeout=0us";
+/// Argument that a program gets for either of them. The runner then limits hangs that `--timeout` does not cover.
+pub(super) const ZERO_TIMEOUT: &str = "-test.timeout=0s";
 
 /// Returns true if these words or `GOFLAGS` limit the time for all tests of a package.
 pub fn has_timeout(words: &[OsString]) -> bool {

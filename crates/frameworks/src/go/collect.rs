@@ -11,7 +11,7 @@ use std::thread;
 use muster_proto::Bytes;
 use muster_proto::v1::{CommandSpec, EnvVar, TestProgram};
 
-use super::arguments::{Arguments, first_argument, with_joined_values};
+use super::arguments::{Arguments, NO_TIMEOUT, ZERO_TIMEOUT, first_argument, with_joined_values};
 use super::build::{self};
 use super::cover::{self, CoverDir};
 use super::files::room;
@@ -251,7 +251,16 @@ impl<'a> Packages<'a> {
         let profile = self.profile.as_ref().map(|profile| format!("-test.coverprofile={}", profile.path()));
         let head =
             self.wrapper().iter().chain(&start.program).cloned().chain([VERBOSE.to_owned()]).chain(run).chain(profile);
-        head.chain(start.args.iter().filter(|word| *word != QUIET).cloned()).collect()
+        // Zero is the program's default, so only the runner notices that the argument is missing.
+        let is_unlimited = self.is_unlimited(start);
+        let is_passed = |word: &&String| *word != QUIET && !(is_unlimited && *word == ZERO_TIMEOUT);
+        head.chain(start.args.iter().filter(is_passed).cloned()).collect()
+    }
+
+    /// Returns true if the user has asked for no time limit.
+    fn is_unlimited(&self, start: &Start) -> bool {
+        let mut timeouts = start.args.iter().filter(|word| word.starts_with("-test.timeout="));
+        timeouts.all(|word| word == ZERO_TIMEOUT) && !self.request.arguments.flags.iter().any(|flag| flag == NO_TIMEOUT)
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) struct TestFlags {
     twins: BTreeSet<String>,
     /// True if no more tests may begin after a failure.
     pub(super) fail_fast: bool,
-    /// Time limit for all tests of a process; `None` = without limit.
+    /// Time limit for all tests of a process; `None` = without limit, and zero = replaced by muster's `--timeout`.
     pub(super) timeout: Option<Duration>,
     /// True if all output of tests is kept.
     pub(super) verbose: bool,
@@ -38,7 +38,7 @@ impl TestFlags {
                 "count" => count = value.parse().unwrap_or(1),
                 "cpu" => cpus = value.split(',').filter(|cpu| !cpu.trim().is_empty()).count().max(1),
                 "failfast" => asked.fail_fast = value == "true",
-                "timeout" => asked.timeout = duration(value).filter(|timeout| !timeout.is_zero()),
+                "timeout" => asked.timeout = duration(value),
                 "coverprofile" => asked.profile = (!value.is_empty()).then(|| value.into()),
                 "v" => (asked.marked, verbose) = (asked.marked || value == "test2json", verbose + 1),
                 _ => {}

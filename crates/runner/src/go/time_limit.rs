@@ -21,12 +21,14 @@ pub(super) enum TimeLimit {
 }
 
 impl TimeLimit {
-    /// `of_process` is Go's `-timeout`. `of_test` is muster's `--timeout`, or zero.
+    /// `of_process` is Go's `-timeout`, or zero if muster has turned that off. `of_test` is `--timeout`, or zero.
     pub(super) fn new(of_process: Option<Duration>, of_test: Duration, now: Instant) -> Self {
         match of_process {
-            Some(timeout) => Self::Process { began: now, timeout },
-            None if of_test.is_zero() => Self::Unlimited,
-            None => Self::BetweenTests { since: Some(now), max: of_test.max(GO_BETWEEN_TESTS_MAX) },
+            Some(timeout) if !timeout.is_zero() => Self::Process { began: now, timeout },
+            Some(_) if !of_test.is_zero() => {
+                Self::BetweenTests { since: Some(now), max: of_test.max(GO_BETWEEN_TESTS_MAX) }
+            }
+            _ => Self::Unlimited,
         }
     }
 
@@ -51,7 +53,7 @@ impl TimeLimit {
     pub(super) fn reason(self) -> String {
         match self {
             Self::BetweenTests { max, .. } => {
-                format!("no test began or ended for {} s; to allow more, add -- -timeout 1h", max.as_secs())
+                format!("no test began or ended for {} s; to allow more, add -- -timeout=0", max.as_secs())
             }
             _ => format!("it still ran {} s after its -timeout", GO_LATE_MAX.as_secs()),
         }
@@ -68,7 +70,7 @@ mod tests {
     #[test]
     fn timeout_of_tests_limits_only_the_time_between_them() {
         let began = Instant::now();
-        let mut limit = TimeLimit::new(None, SECOND, began);
+        let mut limit = TimeLimit::new(Some(Duration::ZERO), SECOND, began);
         limit.note_tests(false, false, began + SECOND);
         assert_eq!(limit.left(began + GO_BETWEEN_TESTS_MAX), Some(Duration::ZERO), "output is no progress");
         limit.note_tests(true, false, began + SECOND);
@@ -82,8 +84,14 @@ mod tests {
     #[test]
     fn setup_may_take_as_long_as_a_test() {
         let began = Instant::now();
-        assert_eq!(TimeLimit::new(None, DAY, began).left(began), Some(DAY));
-        assert_eq!(TimeLimit::new(None, Duration::ZERO, began).left(began), None);
+        assert_eq!(TimeLimit::new(Some(Duration::ZERO), DAY, began).left(began), Some(DAY));
+    }
+
+    #[test]
+    fn user_may_ask_for_no_limit() {
+        let began = Instant::now();
+        assert_eq!(TimeLimit::new(None, SECOND, began).left(began), None);
+        assert_eq!(TimeLimit::new(Some(Duration::ZERO), Duration::ZERO, began).left(began), None);
     }
 
     #[test]
