@@ -8,6 +8,7 @@ use bytes::Bytes;
 use muster_frameworks::cargo::doc_examples::without_slot_mark;
 use muster_frameworks::cargo::rustup::restore_proxy;
 use muster_frameworks::config::causes;
+use muster_frameworks::go::arguments::NO_TIMEOUT;
 use muster_frameworks::go::capture::forget_place;
 use muster_frameworks::{Framework, ListError, command};
 use muster_proto::v1::{ConfirmFailures, RetryElsewhere, RunOptions, RunnerSpec, TaskSpec};
@@ -245,6 +246,8 @@ pub(crate) fn option_differences(asked: &RunOptions, held: &RunOptions) -> Vec<S
     let cwd = |options: &RunOptions| sanitise::line_bytes(&options.cwd);
     let runner = |options: &RunOptions| {
         let words = options.runner.iter().flat_map(|spec| &spec.argv);
+        // Runs of an older muster have the plain spelling.
+        let words = words.map(|word| if word == NO_TIMEOUT { &b"-timeout=0"[..] } else { word });
         let words: Vec<String> = words.map(|word| hints::quote(&sanitise::line_bytes(word))).collect();
         if words.is_empty() { "none".to_owned() } else { words.join(" ") }
     };
@@ -384,5 +387,15 @@ mod tests {
         let spec = RunnerSpec { argv: vec!["/p".into(), "{plugin}".into(), "a b".into()], ..Default::default() };
         let lines = option_differences(&RunOptions { runner: Some(spec), ..held.clone() }, &held);
         assert_eq!(lines, ["  framework: now /p '{plugin}' 'a b', in the run none"]);
+    }
+
+    #[test]
+    fn older_go_run_with_timeout_has_the_same_options() {
+        let with = |flag: &'static str| {
+            let runner = muster_proto::v1::RunnerSpec { argv: vec!["go".into(), flag.into()], ..Default::default() };
+            RunOptions { runner: Some(runner), ..RunOptions::default() }
+        };
+        assert_eq!(option_differences(&with(NO_TIMEOUT), &with("-timeout=0")), [""; 0]);
+        assert_eq!(option_differences(&with(NO_TIMEOUT), &with("-timeout=1h")).len(), 1);
     }
 }
