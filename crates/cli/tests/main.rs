@@ -13,6 +13,7 @@ mod fetch;
 mod full_disk;
 mod go;
 mod go_growing;
+mod go_rounds;
 mod hosts;
 mod identity;
 mod inherited;

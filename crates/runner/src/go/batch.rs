@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use muster_frameworks::go::arguments::SKIPPED_BY_FAIL_FAST;
@@ -99,11 +100,13 @@ impl<'a> BatchProcess<'a> {
         }
     }
 
-    /// Runs the process to its end. Remaining tests then continue in another process.
-    pub(super) fn run(mut self, runner: &mut Runner) -> io::Result<()> {
+    /// Runs the process to its end. Remaining tests then continue in another one, unless the keeper has stopped it.
+    pub(super) fn run(mut self, runner: &mut Runner) -> io::Result<ControlFlow<()>> {
         let mut stream = match self.start() {
             Ok(stream) => stream,
-            Err(error) => return self.give_up(runner, &format!("cannot be started: {error}")),
+            Err(error) => {
+                return self.give_up(runner, &format!("cannot be started: {error}")).map(ControlFlow::Continue);
+            }
         };
         let termination = DelayedTermination::begin()?;
         let (mut events, mut settled_at) = (Vec::new(), Instant::now());
@@ -119,10 +122,11 @@ impl<'a> BatchProcess<'a> {
             for event in events.drain(..) {
                 self.event(runner, event)?;
             }
-            if termination.is_due() {
-                // The keeper reports these tests, with what it finds in their files.
+            let is_cut_short = matches!(step, Step::Over(_)) && !self.finished;
+            if termination.is_due() || (is_cut_short && runner.is_told()?) {
+                // The keeper has stopped it, and reports these tests with what it finds in their files.
                 self.tests.values_mut().for_each(Test::save_output);
-                return Ok(());
+                return Ok(ControlFlow::Break(()));
             }
             self.in_flight.retain(|name| self.tests.get(name).is_some_and(Test::is_running));
             for name in &self.in_flight {
@@ -148,7 +152,7 @@ impl<'a> BatchProcess<'a> {
                     // Repeating the earlier tests could reach -timeout again.
                     let repeated = repeated.into_iter().filter(|_| !has_timed_out);
                     self.tests.extend(repeated.map(|item| (item.name().to_owned(), Test::new(item, false))));
-                    return runner.flush();
+                    return runner.flush().map(ControlFlow::Continue);
                 }
             }
         }

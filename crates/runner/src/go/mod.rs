@@ -65,7 +65,9 @@ pub(crate) fn execute(runner: &mut Runner, program: &Program, alone: bool, items
         let mut program = told(program, &asked, profile.as_deref(), tests.keys().map(String::as_str));
         let _dir = coverage::give_dir(runner, &mut program)?;
         let limit = TimeLimit::new(asked.timeout, Duration::from_millis(timeout_ms), Instant::now());
-        BatchProcess::new(&program, &asked, alone, limit, &mut tests).run(runner)?;
+        if BatchProcess::new(&program, &asked, alone, limit, &mut tests).run(runner)?.is_break() {
+            break;
+        }
         tests.extend(rest);
     }
     Ok(())

@@ -70,7 +70,7 @@ fn told_within(max: Duration, rounds: usize, script: &str) -> Vec<String> {
         let mut tests = BTreeMap::from([("TestA".to_owned(), Test::new(items.remove(0), false))]);
         let (mut asked, limit) = (TestFlags::of(program), TimeLimit::BetweenTests { since: None, max });
         asked.rounds = rounds;
-        BatchProcess::new(program, &asked, false, limit, &mut tests).run(runner)
+        BatchProcess::new(program, &asked, false, limit, &mut tests).run(runner).map(drop)
     };
     run_script(script, &["TestA"], execute).said
 }

@@ -24,6 +24,7 @@ use muster_proto::v1::keeper_event;
 /// Output of a Rust test that was stopped in a shared process.
 const CAPTURE_LOST: &[u8] =
     b"[the test harness loses what a stopped test has printed; to see it, use --isolate process]\n";
+const OTHER_TIMED_OUT: &str = "another test in its process exceeded its time limit";
 
 impl Keeper {
     /// Returns the record of a test that its runner has reported a result for.
@@ -95,7 +96,7 @@ impl Keeper {
         let (told, in_flight): (Vec<Current>, Vec<Current>) =
             std::mem::take(&mut runner.current).into_iter().partition(|current| current.told.is_some());
         for current in told.into_iter().filter(|_| !process.is_forsaken()) {
-            self.ended_without_output(slot, current, &how);
+            self.ended_without_output(slot, current, process);
         }
         let is_whole = self.runners.templates.get(&runner.run_id).is_some_and(|template| template.id == runner.id);
         let in_order = runner.stopping && ((code, signal) == (0, 0) || is_whole);
@@ -126,7 +127,7 @@ impl Keeper {
                 exited.set_reported(Outcome::Preempted);
                 exited.suspect = suspect;
                 exited.message = match process.cause() {
-                    StopCause::Timeout => "another test in its process exceeded its time limit".to_owned(),
+                    StopCause::Timeout => OTHER_TIMED_OUT.to_owned(),
                     _ => format!("it was running with other tests when their process ended ({how})"),
                 };
             }
@@ -151,10 +152,15 @@ impl Keeper {
     }
 
     /// Records a test whose result had arrived when its process ended.
-    fn ended_without_output(&mut self, slot: usize, mut current: Current, how: &str) {
+    fn ended_without_output(&mut self, slot: usize, mut current: Current, process: &Attempt) {
         let result = current.told.take().unwrap_or_default();
         let mut exited = self.ended_with(slot, current, &result);
-        let lost = format!("its output is lost, because its process ended ({how})");
+        if exited.suspect && process.cause() == StopCause::Timeout {
+            // It has waited for its next round, so it need not run alone.
+            (exited.suspect, exited.message) = (false, OTHER_TIMED_OUT.to_owned());
+            return self.ended.push(exited);
+        }
+        let lost = format!("its output is lost, because its process ended ({})", how_it_ended(process));
         let said = [result.message.clone(), lost].into_iter().filter(|part| !part.is_empty());
         exited.message = bounded(&said.collect::<Vec<_>>().join("; "));
         exited.output_error = true;

@@ -127,6 +127,13 @@ impl Interrupted {
         }
     }
 
+    /// Notes a test of Go that waits for its next round. Later tests may need it, although it has no result yet.
+    pub(super) fn note_first_round(&mut self, start: &Start) {
+        if !start.has_locks {
+            self.of(start).add(name_of(start));
+        }
+    }
+
     pub(super) fn forget(&mut self, run: u64) {
         self.0.remove(&run);
     }

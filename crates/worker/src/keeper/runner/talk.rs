@@ -281,6 +281,9 @@ impl Keeper {
         });
         let current = match (current, &mut slot.runner) {
             (Some(mut current), Some(runner)) if result.more => {
+                if result.outcome == Outcome::Suspect && current.told.is_none() {
+                    self.runners.interrupted.note_first_round(&current.start);
+                }
                 (current.until_ms, current.told) = (None, Some(Box::new(result.clone())));
                 runner.wait_for_output(current);
                 slot.attempt.iter_mut().for_each(|process| limit(runner, process, now));
