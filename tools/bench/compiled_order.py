@@ -99,6 +99,14 @@ CARGO = Language(
 THREADS = CARGO._replace(args=["--no-fail-fast", "--", "--test-threads=4"], is_ordered=False)
 
 
+def of_rounds(printed: str) -> results.Results:
+    """One result for all rounds of a test. A pass outweighs a skip, and sorts before it."""
+    return {name: ends.partition(" and ")[0] for name, ends in GO.read(printed).items()}
+
+
+ROUNDS = GO._replace(args=["-count=2", "-vet=off", "./..."], read=of_rounds)
+
+
 def program(language: Language, chance: random.Random, can_die: bool, has_retries: bool) -> str:
     tests, stock = chance.randint(1, 30), list[int]()
     failing, needing = chance.choice((0, 0, 0.05, 0.3)), chance.choice((0.05, 0.2, 0.6))
@@ -142,7 +150,7 @@ def compare(seed: int, args: argparse.Namespace) -> bool:
     chance, home = random.Random(seed), args.work / str(seed)
     at, report = home / "project", home / "report.xml"
     shutil.rmtree(home, ignore_errors=True)
-    language, (workers, slots), options = chance.choice((GO, GO, CARGO, THREADS)), chance.choice(SIZES), chance.choice(OPTIONS)
+    language, (workers, slots), options = chance.choice((GO, ROUNDS, CARGO, THREADS)), chance.choice(SIZES), chance.choice(OPTIONS)
     write(at, language, chance, has_retries="--retries" in options)
     env = common.without("CARGO_TARGET", "CARGO_BUILD", "RUST_BACKTRACE") | {"XDG_STATE_HOME": str(home / "state")}
     plain = measured.run([*language.plain, *language.args], at, env, home / "plain.log", LIMIT_S)
