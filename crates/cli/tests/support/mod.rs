@@ -27,6 +27,9 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
 pub(crate) const MUSTER: &str = env!("CARGO_BIN_EXE_muster");
 /// Longest wait in a test. Nothing here takes nearly as long, so a longer wait is a failure.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// Bounds of the pause between two checks of a condition.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// A separate directory for one test.
 pub(crate) struct Sandbox {
@@ -207,9 +210,12 @@ fn read_lossy(path: &Path) -> String {
 /// condition does not become true.
 pub(crate) fn until(mut fact: impl FnMut() -> bool, what: impl FnOnce() -> String) {
     let began = Instant::now();
+    let mut checked = began;
     while !fact() {
         assert!(began.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain: {}", what());
-        std::thread::sleep(Duration::from_millis(2));
+        // A check that starts a process would otherwise take a processor from what it waits for.
+        std::thread::sleep((2 * checked.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX));
+        checked = Instant::now();
     }
 }
 
