@@ -1,7 +1,8 @@
+import shutil
 import textwrap
 
 import pytest
-from keeper import Keeper
+from keeper import PLUGIN, Keeper
 
 
 @pytest.fixture
@@ -36,9 +37,18 @@ def installed(suite, monkeypatch):
     return write
 
 
+@pytest.fixture(scope="session")
+def installed_plugin(tmp_path_factory):
+    """The plugin as muster installs it. With a folder for bytecode, it starts sooner."""
+    home = tmp_path_factory.mktemp("plugin")
+    (home / "bytecode").mkdir()
+    return shutil.copytree(PLUGIN, home / PLUGIN.name, ignore=shutil.ignore_patterns("__pycache__"))
+
+
 @pytest.fixture
-def keeper(suite):
+def keeper(suite, installed_plugin):
     with Keeper(suite.folder) as it:
+        it.plugin = installed_plugin
         yield it
 
 
