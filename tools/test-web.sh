@@ -13,9 +13,14 @@ cd web
 npm ci --ignore-scripts --no-audit --no-fund
 npm run --silent check
 before=$(sha256sum dist/*)
+saved=$(mktemp -d)
+trap 'rm -r "$saved"' EXIT
+cp -p dist/* "$saved"
 npm run --silent build
 if [ "$before" != "$(sha256sum dist/*)" ]; then
     echo "web/dist was out of date: commit it, and build muster again" >&2
     exit 1
 fi
+# With newer times, cargo would build muster again.
+cp -p "$saved"/* dist/
 npm test
