@@ -43,7 +43,7 @@ func TestHangsOnce(t *testing.T) { if !exists("hung") { note("hung"); await("nev
     done.exits(1).says("2 selected = 1 passed + 1 timed_out");
 }
 
-/// The first test has no result until both suspects have run alone.
+/// The first test has no result until both suspects have run alone. They do so in the order of their names.
 #[test]
 fn suspect_is_checked_with_tests_of_the_first_round() {
     let tests = r#"
@@ -53,7 +53,7 @@ func TestNeeds(t *testing.T) {
     if !stocked { t.Skip() }
     if !exists("died") { note("beside"); await("never") }
 }
-func TestDies(t *testing.T) {
+func TestQuits(t *testing.T) {
     t.Parallel()
     if exists("died") { note("alone") }
     await("beside"); note("died"); os.Exit(3)
