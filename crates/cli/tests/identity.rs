@@ -73,7 +73,7 @@ impl Cluster {
         };
         let nodes: Vec<_> = (0..3).map(start).collect();
         for node in &nodes {
-            node.until_stdout(|said| said.contains("lead"));
+            node.until_stdout(|said| said.contains("leads in term"));
         }
         Self { addresses, nodes }
     }
@@ -207,7 +207,8 @@ fn bytes_of_strangers_change_nothing() {
     let mut before = Vec::new();
     let settled = || {
         before = states();
-        before.len() == 3 && before.iter().all(|state| state[3..] == before[0][3..])
+        // The nodes also agree while the leader's first entry is still being written.
+        before.len() == 3 && before.iter().all(|state| state[3] != 0 && state[2..] == before[0][2..])
     };
     until(settled, || "the nodes do not come to rest".to_owned());
     let connect = || TcpStream::connect(&cluster.addresses[0]).expect("it listens");
@@ -299,7 +300,7 @@ fn coordinator_reloads_certificates() {
     let [address, ..] = addresses();
     let line = format!("coordinator --node-id n1 --listen {address} --data-dir n1 --tokens tokens.json {}", tls("n1"));
     let node = sandbox.start("n1", &line);
-    node.until_stdout(|said| said.contains("lead"));
+    node.until_stdout(|said| said.contains("leads in term"));
     let ask =
         |ca: &str| sandbox.run(&format!("runs --cluster https://{address} --tls-ca {ca} --token-file boss.token")).code;
     sandbox.run("certs init --dir new").exits(0);
