@@ -3,6 +3,7 @@
 mod compile_ahead;
 mod doc_tests;
 mod large;
+mod mimic;
 mod output;
 mod settings;
 

@@ -53,6 +53,12 @@ pub(crate) const NOBODYS_BYTES_MAX: usize = 64 << 10;
 pub(crate) const GO_NAMES_BYTES_MAX: usize = 120 << 10;
 /// The same for Rust's harness. It gets an argument for each name, and the system may allow only 2 MiB for all.
 pub(crate) const LIBTEST_NAMES_BYTES_MAX: usize = 512 << 10;
+/// Maximum size of the list of tests that is read from a program with libtest-mimic.
+pub(crate) const MIMIC_LIST_BYTES_MAX: usize = 64 << 20;
+/// Maximum number of processes of such a program that may die in one batch. Then each remaining test runs alone.
+pub(crate) const MIMIC_DEATHS_MAX: u32 = 16;
+/// Minimum number of its tests that are worth a shared process. Selecting them takes two more starts.
+pub(crate) const MIMIC_SHARED_TESTS_MIN: usize = 4;
 /// Maximum time by which a Go program may exceed its `-timeout`, as in `go test`.
 pub(crate) const GO_LATE_MAX: Duration = Duration::from_secs(60);
 /// Maximum time of a hang that `--timeout` does not cover, without `-timeout`. `go test` kills a program after it.

@@ -14,6 +14,7 @@ use super::capture::Start;
 use super::harness_words::split_options;
 use super::manifest::Harness;
 use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
+use crate::parse::libtest_text::listed_test;
 use crate::process::{self, Answer};
 
 /// Byte that ends a list in a pipe. No UTF-8 text contains it.
@@ -130,9 +131,7 @@ fn text_of(asked: &ListCommand<'_>, answer: &Answer) -> Result<String, CargoErro
 
 /// Reads lines such as `NAME: test` and `NAME: benchmark`. Other output of the program is ignored.
 fn tests_in(text: &str) -> Vec<String> {
-    let kinds = [": test", ": benchmark", ": bench"];
-    let test = |line: &str| kinds.iter().find_map(|kind| line.strip_suffix(kind)).map(str::to_owned);
-    text.lines().filter_map(test).collect()
+    text.lines().filter_map(listed_test).map(str::to_owned).collect()
 }
 
 /// Reads lines such as `test NAME` and `bench NAME`, which the standard harness writes to its log.

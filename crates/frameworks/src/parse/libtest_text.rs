@@ -20,6 +20,11 @@ pub struct DocFailure {
     pub line: u32,
 }
 
+/// Returns the name in a line of `--list`, if that line has a test or a benchmark.
+pub fn listed_test(line: &str) -> Option<&str> {
+    [": test", ": benchmark", ": bench"].iter().find_map(|kind| line.strip_suffix(kind))
+}
+
 /// Returns the failed tests in the output of `rustdoc --test`. It has a list of them for each harness that it ran.
 pub fn doc_failure(printed: &[u8]) -> Option<DocFailure> {
     let (mut failed, mut list) = (Vec::new(), None);

@@ -57,6 +57,11 @@ impl Flight {
         self.running.keys()
     }
 
+    /// Returns the names of the tests that have not begun, the next one first.
+    pub(super) fn coming(&self) -> impl Iterator<Item = &String> {
+        self.coming.iter()
+    }
+
     /// Returns the number of bytes that were printed before any of the running tests began.
     pub(super) fn printed_before(&self) -> Option<u64> {
         self.running.values().map(|since| since.printed_bytes).min()

@@ -1,6 +1,6 @@
 //! Runs programs with libtest-mimic, a harness for tests that are created while their program runs. All tests of a
 //! program run in one process, as under `cargo test`. The harness writes its report to a log ([`MimicLog`]), and
-//! captures no output.
+//! captures no output. If a test crashes the process, the remaining tests continue in another one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -14,14 +14,17 @@ use super::batch::wait;
 use super::flight::{Flight, Since};
 use super::log::{Log, Word};
 use super::mimic_log::{Event, MimicLog, plain_name, without_kind};
+use super::mimic_selection::Selector;
 use super::not_here;
 use super::results::{add_output, bytes_of, ended_with, spoilt, suspect};
 use crate::child::{End, Process};
-use crate::limits::AGAIN_MAX;
+use crate::limits::{AGAIN_MAX, MIMIC_DEATHS_MAX};
 use crate::runner::Runner;
 
 /// A process and its tests.
 struct BatchProcess<'a> {
+    /// Number of earlier processes of the batch that have died.
+    deaths: u32,
     /// Tests without a result, by their names in the log.
     waiting: BTreeMap<String, Item>,
     begun: &'a mut BTreeSet<u64>,
@@ -40,20 +43,54 @@ struct BatchProcess<'a> {
     is_over: bool,
 }
 
-/// Executes all tests of `program`. Returns the tests that need a process of their own.
+/// Tests that a process has left without a result.
+enum Rest {
+    /// Each needs a process of its own.
+    Alone(Vec<Item>),
+    /// The process has died, and they can share the next one.
+    AfterDeath(Vec<Item>),
+}
+
+/// Executes tests of `program`. Returns the tests that need a process of their own.
 pub(super) fn execute(
     runner: &mut Runner,
     program: &Program,
     log: &mut Log,
     begun: &mut BTreeSet<u64>,
-    items: Vec<Item>,
+    mut items: Vec<Item>,
 ) -> io::Result<Vec<Item>> {
+    let mut selector = Selector::new(program);
+    for deaths in 0..MIMIC_DEATHS_MAX {
+        let Some(words) = selector.select(runner, log, &mut items)? else {
+            // If the keeper has stopped the listing, it also decides about these tests.
+            return Ok(if runner.is_told()? { Vec::new() } else { items });
+        };
+        items = match run_process(runner, program, log, begun, items, &words, deaths)? {
+            Rest::Alone(rest) => return Ok(rest),
+            Rest::AfterDeath(rest) => [runner.program_died()?, rest].concat(),
+        };
+        if items.is_empty() {
+            break;
+        }
+    }
+    Ok(items)
+}
+
+/// Runs `items` in one process. `words` must select them, in this order.
+fn run_process(
+    runner: &mut Runner,
+    program: &Program,
+    log: &mut Log,
+    begun: &mut BTreeSet<u64>,
+    items: Vec<Item>,
+    words: &Words,
+    deaths: u32,
+) -> io::Result<Rest> {
     let order: Vec<String> = items.iter().map(|item| plain_name(item.name())).collect();
     if order.iter().collect::<BTreeSet<_>>().len() < order.len() {
         // Their results could not be told apart.
-        return Ok(items);
+        return Ok(Rest::Alone(items));
     }
-    let words = Words::read(&program.args);
     let threads = words.threads.as_ref().and_then(|threads| threads.parse().ok()).unwrap_or(runner.slots);
     log.clear()?;
     let own = [format!("--logfile={}", log.path().display()), format!("--test-threads={threads}")];
@@ -63,9 +100,10 @@ pub(super) fn execute(
     runner.printed.account(printed_bytes);
     let Ok(mut process) = Process::start(program, &args, None, runner.printed.pipe()?) else {
         // Each test then runs alone and reports the error itself.
-        return Ok(items);
+        return Ok(Rest::Alone(items));
     };
     let mut course = BatchProcess {
+        deaths,
         flight: Flight::new(order.iter().cloned(), threads, Since { at: Instant::now(), printed_bytes }),
         waiting: order.into_iter().zip(items).collect(),
         begun,
@@ -185,7 +223,7 @@ impl BatchProcess<'_> {
         Ok(())
     }
 
-    fn over(mut self, runner: &mut Runner, program: &Program, end: End) -> io::Result<Vec<Item>> {
+    fn over(mut self, runner: &mut Runner, program: &Program, end: End) -> io::Result<Rest> {
         self.match_renamed(runner)?;
         let until = runner.printed.bytes()?;
         runner.printed.account(until);
@@ -193,16 +231,15 @@ impl BatchProcess<'_> {
         self.tell_failed(runner, program)?;
         if end.signal > 0 && runner.is_told()? {
             // The keeper has killed the process and knows the reason.
-            return Ok(Vec::new());
+            return Ok(Rest::Alone(Vec::new()));
         }
         if let Some(last) = self.last.take() {
             runner.ended(if !has_failed && end.code != Some(0) { spoilt(last, end) } else { last })?;
         } else if !self.is_over {
-            let running = self.flight.running().cloned().collect();
-            self.blame(runner, running, end)?;
+            return self.died(runner, end);
         } else if !has_failed && end.code != Some(0) {
-            let rest = self.waiting.keys().cloned().collect();
-            self.blame(runner, rest, end)?;
+            let rest: Vec<String> = self.waiting.keys().cloned().collect();
+            self.blame(runner, &rest, end, rest.len() > 1)?;
         } else if !has_failed && self.is_heard {
             for (name, item) in std::mem::take(&mut self.waiting) {
                 self.begin(runner, item.token)?;
@@ -212,16 +249,35 @@ impl BatchProcess<'_> {
         }
         // The rest has not begun, or the program has chosen a format without names.
         runner.flush()?;
-        Ok(self.waiting.into_values().collect())
+        Ok(Rest::Alone(self.waiting.into_values().collect()))
     }
 
-    /// Reports the tests that may have made the process fail. With several of them, the cause is unknown.
-    fn blame(&mut self, runner: &mut Runner, names: Vec<String>, end: End) -> io::Result<()> {
-        for name in &names {
+    /// Reports the tests that may have ended the process.
+    ///
+    /// With several threads, the log lags behind, so the culprit may seem not to have begun. It then ends the next
+    /// process too. It must become a suspect, or an earlier suspect would be blamed for its crash.
+    fn died(mut self, runner: &mut Runner, end: End) -> io::Result<Rest> {
+        let mut names: Vec<String> = self.flight.running().cloned().collect();
+        if names.is_empty() {
+            // The harness has not begun, so another shared process would end in the same way.
+            return Ok(Rest::Alone(self.waiting.into_values().collect()));
+        }
+        let may_lag = self.flight.is_parallel() && self.deaths > 0;
+        if may_lag && end.is_own() {
+            // The log may lag by thousands of quick tests, so each death doubles the number of suspects.
+            names.extend(self.flight.coming().take((names.len() << self.deaths) - names.len()).cloned());
+        }
+        self.blame(runner, &names, end, may_lag || names.len() > 1)?;
+        Ok(Rest::AfterDeath(self.waiting.into_values().collect()))
+    }
+
+    /// Reports these tests as the cause of the process's end, or as suspects if the cause `is_unknown`.
+    fn blame(&mut self, runner: &mut Runner, names: &[String], end: End, is_unknown: bool) -> io::Result<()> {
+        for name in names {
             let Some(item) = self.waiting.remove(name) else { continue };
             self.begin(runner, item.token)?;
             let result = TestResult { token: item.token, outcome: Outcome::Crashed, ..Default::default() };
-            runner.ended(if names.len() > 1 { suspect(result, end) } else { ended_with(result, end) })?;
+            runner.ended(if is_unknown { suspect(result, end) } else { ended_with(result, end) })?;
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ mod flight;
 mod log;
 mod mimic;
 mod mimic_log;
+mod mimic_selection;
 mod output_files;
 mod plain;
 mod results;
@@ -27,7 +28,7 @@ use std::time::Duration;
 
 use muster_frameworks::runner_protocol::{Item, Program};
 
-use crate::limits::{AGAIN_MAX, LIBTEST_NAMES_BYTES_MAX};
+use crate::limits::{AGAIN_MAX, LIBTEST_NAMES_BYTES_MAX, MIMIC_SHARED_TESTS_MIN};
 use crate::runner::Runner;
 use crate::selection::{is_all, split_off_later};
 use crate::unrunnable::not_here;
@@ -113,7 +114,8 @@ impl Libtest {
         mut items: Vec<Item>,
     ) -> io::Result<()> {
         let mut begun = BTreeSet::new();
-        if program.together && !alone && is_all(program, items.len()) {
+        let is_worth_it = runner.company.is_some() || items.len() >= MIMIC_SHARED_TESTS_MIN;
+        if program.together && !alone && (is_worth_it || is_all(program, items.len())) {
             let log = log_of(&mut self.log, runner)?;
             items = mimic::execute(runner, program, log, &mut begun, items)?;
         }
