@@ -25,6 +25,7 @@ mod monitoring;
 mod odd_input;
 mod overrides;
 mod program_retries;
+mod program_stops;
 mod project_data;
 mod pytest;
 mod pytest_amounts;

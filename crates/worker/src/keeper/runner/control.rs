@@ -2,7 +2,7 @@
 
 use std::io;
 
-use muster_proto::v1::{Stop, StopCause, keeper_event};
+use muster_proto::v1::{Start, Stop, StopCause, keeper_event};
 
 use super::super::attempt::not_started;
 use super::super::state::{Keeper, Now};
@@ -42,6 +42,7 @@ impl Keeper {
             } else if runner.forked_pid.filter(|_| runner.expected_until_ms.is_some()).is_some_and(is_gone) {
                 self.runner_never_came(slot, now, "it ended right after its start")?;
             }
+            self.stop_revoked_batch(slot, now);
             self.recall(slot, now)?;
             self.ask_to_interrupt(slot, now);
             self.await_leftovers(slot, now);
@@ -49,6 +50,21 @@ impl Keeper {
         // After the recalls, which may have freed a group for any runner.
         self.review_head_starts(now);
         self.ask_for_earlier_tests(now)
+    }
+
+    /// Stops a program if all its remaining tests are revoked, although none has begun. `TestMain` or the company of a
+    /// check may take minutes.
+    fn stop_revoked_batch(&mut self, slot: usize, now: Now) {
+        let Some(runner) = self.slots[slot].runner.as_ref().filter(|runner| runner.current.is_empty()) else { return };
+        let is_revoked = |start: &Start| self.runners.revoked.contains(&start.token);
+        // Stops arrive in order, so one of the two ends usually decides without a walk through the batch.
+        let Some(first) = runner.fed.front().filter(|first| is_revoked(first)) else { return };
+        if !self.is_suite(runner.run) && runner.fed.iter().rev().all(is_revoked) {
+            let grace_ms = first.grace_ms;
+            if let Some(process) = &mut self.slots[slot].attempt {
+                process.stop(StopCause::Revoked, now.monotonic_ms, grace_ms);
+            }
+        }
     }
 
     /// Stops the process of a check that is still repeating the tests before this one. That may take minutes.
