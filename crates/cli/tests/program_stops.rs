@@ -58,3 +58,19 @@ fn sigterm_stops_the_company_of_a_check() {
     let done = terminated(&Sandbox::new(), &files, &format!("--crash-retries 0 {ONE_THREAD}"));
     done.says("3 selected = 1 passed + 1 crashed + 1 cancelled");
 }
+
+/// muster starts a package without tests where it is built, and waits for that. The pipe shows that the run has begun.
+#[test]
+fn sigterm_stops_a_package_without_tests() {
+    if !has_go() {
+        return;
+    }
+    let hangs = "package empty\nimport (\"os\"; \"time\")\n\
+        func init() { os.ReadFile(\"$NOTED-pipe\"); os.Mkdir(\"$NOTED\", 0700); time.Sleep(time.Hour) }\n";
+    let passes = "package a\nimport (\"os\"; \"testing\")\n\
+        func TestA(t *testing.T) { f, _ := os.OpenFile(\"$NOTED-pipe\", os.O_WRONLY, 0); f.Close() }\n";
+    let sandbox = Sandbox::new();
+    sandbox.fifo("noted-pipe");
+    let files = [("go.mod", GO_MOD), ("a/a_test.go", passes), ("empty/empty_test.go", hangs)];
+    terminated(&sandbox, &files, "").says("1 selected").does_not_say("cannot list");
+}

@@ -28,15 +28,25 @@ pub(crate) struct Answer {
 /// # Errors
 /// Fails if the program cannot be started, takes too long (`TimedOut`), or prints too much (`FileTooLarge`).
 pub(crate) fn ask(command: &mut Command, time_max: Duration, bytes_max: u64) -> io::Result<Answer> {
+    ask_unless(command, time_max, bytes_max, &|| false)
+}
+
+/// Works like [`ask`], but also kills the program as soon as `is_stopped` returns true (`Interrupted`).
+pub(crate) fn ask_unless(
+    command: &mut Command,
+    time_max: Duration,
+    bytes_max: u64,
+    is_stopped: &dyn Fn() -> bool,
+) -> io::Result<Answer> {
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    let answer = listen(&mut child, time_max, bytes_max);
+    let answer = listen(&mut child, time_max, bytes_max, is_stopped);
     if answer.is_err() {
         give_up(&mut child);
     }
     answer
 }
 
-fn listen(child: &mut Child, time_max: Duration, bytes_max: u64) -> io::Result<Answer> {
+fn listen(child: &mut Child, time_max: Duration, bytes_max: u64, is_stopped: &dyn Fn() -> bool) -> io::Result<Answer> {
     let deadline = Instant::now() + time_max;
     let mut stdout = OutputPipe::new(child.stdout.take().map(OwnedFd::from))?;
     let mut stderr = OutputPipe::new(child.stderr.take().map(OwnedFd::from))?;
@@ -56,6 +66,9 @@ fn listen(child: &mut Child, time_max: Duration, bytes_max: u64) -> io::Result<A
         let is_all = (stdout.from.is_none() && stderr.from.is_none()) || quiet_since.elapsed() > ANSWER_SILENCE_MAX;
         if let Some(status) = ended.filter(|_| is_all) {
             return Ok(Answer { status, stdout: stdout.bytes, stderr: stderr.bytes });
+        }
+        if is_stopped() {
+            return Err(io::ErrorKind::Interrupted.into());
         }
         if Instant::now() >= deadline {
             let text = format!("it did not end within {} s", time_max.as_secs());

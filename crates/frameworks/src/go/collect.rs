@@ -145,9 +145,12 @@ impl<'a> Packages<'a> {
             (self.listed)(self.as_whole(name, &start, selection.run.as_deref())?);
             return Ok(());
         }
-        let mut listed = listing::list(&start, &selection);
+        let mut listed = listing::list(&start, &selection, self.request.stop);
         if covers && listed.as_ref().is_ok_and(Vec::is_empty) && !listing::has_main(&start) {
             listed = self.cover_without_tests(&start)?.map(|()| Vec::new());
+        }
+        if listed.is_err() && self.request.stop.is_asked() {
+            return Err(io::Error::other("the build was stopped"));
         }
         self.assemble(&start, selection.run.as_deref(), listed)
     }
@@ -162,7 +165,8 @@ impl<'a> Packages<'a> {
         let own = Path::new(start.program.as_deref().unwrap_or_default()).with_file_name(OWN_PROFILE);
         let profile = self.profile.as_ref().map(|_| format!("-test.coverprofile={}", own.display()));
         let flags = [Some("-test.run=^$".to_owned()), dir.as_ref().map(CoverDir::flag), profile];
-        let printed = match listing::run(&start, self.wrapper(), &Vec::from_iter(flags.into_iter().flatten())) {
+        let flags = Vec::from_iter(flags.into_iter().flatten());
+        let printed = match listing::run(&start, self.wrapper(), &flags, self.request.stop) {
             Ok(printed) => printed,
             Err(why) => return Ok(Err(why)),
         };

@@ -9,23 +9,24 @@ use regex::Regex;
 
 use super::arguments::Arguments;
 use super::capture::MAIN;
+use super::stop::Stop;
 use crate::capture::Start;
 use crate::limits::{LIST_ANSWER_MAX, LIST_BYTES_MAX};
 use crate::process;
 
 /// Returns the selected tests, in Go's order.
-pub(super) fn list(start: &Start, arguments: &Arguments) -> Result<Vec<String>, String> {
+pub(super) fn list(start: &Start, arguments: &Arguments, stop: &Stop) -> Result<Vec<String>, String> {
     let (meant, skipped, wrapper) = (arguments.listed(), arguments.skipped(), &arguments.wrapper);
     match named(start, &meant, &skipped) {
         // Go starts such a program, too, and its `init` may fail. With coverage, the caller starts it.
         Some(tests) if tests.is_empty() && !has_main(start) && !arguments.covers => {
-            return ask(start, wrapper, "^$").map(|_| tests);
+            return ask(start, wrapper, "^$", stop).map(|_| tests);
         }
         Some(tests) => return Ok(tests),
         None => {}
     }
-    let mut tests = ask(start, wrapper, &meant)?;
-    let asked = |(pattern, is_whole): &(String, bool)| Ok((ask(start, wrapper, pattern)?, *is_whole));
+    let mut tests = ask(start, wrapper, &meant, stop)?;
+    let asked = |(pattern, is_whole): &(String, bool)| Ok((ask(start, wrapper, pattern, stop)?, *is_whole));
     let skipped = skipped.iter().map(asked).collect::<Result<Vec<_>, String>>()?;
     tests.retain(|test| !skipped.iter().find(|(names, _)| names.contains(test)).is_some_and(|(_, is_whole)| *is_whole));
     Ok(tests)
@@ -73,20 +74,21 @@ fn tests_of_main(text: &str) -> Option<Vec<String>> {
     Some(tests)
 }
 
-fn ask(start: &Start, wrapper: &[String], pattern: &str) -> Result<Vec<String>, String> {
-    let printed = run(start, wrapper, &[format!("-test.list={pattern}")])?;
+fn ask(start: &Start, wrapper: &[String], pattern: &str, stop: &Stop) -> Result<Vec<String>, String> {
+    let printed = run(start, wrapper, &[format!("-test.list={pattern}")], stop)?;
     Ok(tests_in(&String::from_utf8_lossy(&printed)))
 }
 
 /// Runs the program with more `flags`, and returns its standard output. Fails unless it exits with 0.
-pub(super) fn run(start: &Start, wrapper: &[String], flags: &[String]) -> Result<Vec<u8>, String> {
+pub(super) fn run(start: &Start, wrapper: &[String], flags: &[String], stop: &Stop) -> Result<Vec<u8>, String> {
     let mut words = wrapper.iter().chain(&start.program);
     let mut command = Command::new(words.next().ok_or("it has no name")?);
     command.args(words);
     // These flags come first, because the program reads no flags after the first other argument.
     command.args(flags).args(&start.args);
     command.current_dir(&start.cwd).env_clear().envs(start.env.iter().map(|(key, value)| (key, value)));
-    let answer = process::ask(&mut command, LIST_ANSWER_MAX, LIST_BYTES_MAX).map_err(|error| error.to_string())?;
+    let answer = process::ask_unless(&mut command, LIST_ANSWER_MAX, LIST_BYTES_MAX, &|| stop.is_asked());
+    let answer = answer.map_err(|error| error.to_string())?;
     if !answer.status.success() {
         return Err(answer.status.to_string());
     }
@@ -129,7 +131,7 @@ mod tests {
         let start = Start { program, ..Start::default() };
         let list = |run: Option<&str>, skip: Option<&str>| {
             let (run, skip) = (run.map(str::to_owned), skip.map(str::to_owned));
-            list(&start, &Arguments { run, skip, ..Arguments::default() })
+            list(&start, &Arguments { run, skip, ..Arguments::default() }, &Stop::default())
         };
         assert_eq!(list(None, None).expect("named"), ["TestA", "TestB", "ExampleA"]);
         assert_eq!(list(Some("A$/x"), Some("^Ex")).expect("named"), ["TestA"]);
@@ -141,6 +143,6 @@ mod tests {
     #[test]
     fn failed_listing_has_exit_status() {
         let start = Start { program: Some("/bin/false".into()), cwd: "/".into(), ..Start::default() };
-        assert_eq!(list(&start, &Arguments::default()), Err("exit status: 1".to_owned()));
+        assert_eq!(list(&start, &Arguments::default(), &Stop::default()), Err("exit status: 1".to_owned()));
     }
 }

@@ -26,6 +26,11 @@ impl Stop {
         self.end(&stopping);
     }
 
+    /// Returns true after a call of [`Stop::stop`].
+    pub(crate) fn is_asked(&self) -> bool {
+        self.lock().asked
+    }
+
     /// Interrupts Go like Ctrl-C, and kills it after a delay. Processes that a shell has started in the background
     /// ignore the interrupt.
     pub(crate) fn end(&self, stopping: &Stopping) {
