@@ -136,7 +136,7 @@ pub(crate) struct Policy {
     /// Stop after N failures [default: pytest's -x or --maxfail, Go's -failfast]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) max_fail: Option<u32>,
-    /// Time limit for the whole run
+    /// Time limit for the run, from when its first tests are listed
     #[arg(long, value_name = "DUR", value_parser = duration::parse)]
     pub(crate) deadline: Option<Duration>,
     /// Run priority; higher runs first
