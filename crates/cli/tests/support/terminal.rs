@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::os::fd::OwnedFd;
 
+use rustix::fs::{Mode, OFlags};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
@@ -13,7 +14,9 @@ pub(crate) fn open() -> (OwnedFd, File) {
     unlockpt(&main).expect("ours");
     let name = ptsname(&main, Vec::new()).expect("it has a name");
     let path = std::path::PathBuf::from(name.into_string().expect("ASCII"));
-    let side = File::options().read(true).write(true).open(path).expect("unlocked");
+    // A test process that leads its session would otherwise get SIGHUP when this terminal closes.
+    let side =
+        rustix::fs::open(path, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()).expect("unlocked");
     tcsetwinsize(&main, Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 }).expect("a terminal");
-    (main, side)
+    (main, side.into())
 }
