@@ -69,7 +69,7 @@ export function Summary({ run, ends }: { run: Api["Run"]; ends: Api["BadEnd"][] 
             Started: date(run.opened_ms),
             Took: took(run),
             "Test time": duration(run.task_time_us),
-            "Repeated after a lost worker": run.attempts_repeated,
+            "Interrupted and repeated": run.attempts_repeated,
           }}
         />
       </div>

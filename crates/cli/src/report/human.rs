@@ -262,8 +262,8 @@ impl Human {
         let mut text = facts.join(" · ");
         if run.attempts_repeated > 0 {
             let text_of = |count: u64| match count {
-                1 => "1 lease was granted again after a worker was lost; it may not have begun".to_owned(),
-                _ => format!("{count} leases were granted again after a worker was lost; some may not have begun"),
+                1 => "1 attempt was interrupted and repeated; it may not have begun".to_owned(),
+                _ => format!("{count} attempts were interrupted and repeated; some may not have begun"),
             };
             text.push('\n');
             text.push_str(&text_of(run.attempts_repeated));
