@@ -1,4 +1,4 @@
-//! Programs with libtest-mimic whose process ends before their last test.
+//! Programs with libtest-mimic of which a process runs only some tests, as after a crash.
 
 use super::Project;
 
@@ -80,4 +80,34 @@ fn every_crashing_test_has_its_result() {
     for slots in ["1", "2"] {
         project.run(&["--slots", slots, "--", "--test", "listed"]).exits(1).says("60 selected = 0 passed + 60 crashed");
     }
+}
+
+fn with_main(main: &str) -> Project {
+    let project = Project::new("one-process");
+    project.sandbox.write("tests/listed.rs", format!("fn main() {{ {main} }}"));
+    project
+}
+
+#[test]
+fn test_with_a_kind_fails_in_its_own_process() {
+    let project = with_main(r#"libtest_mimic::run(&[("[k] a", || Ok(())), ("[k] b", || Err("the reason".into()))])"#);
+    let done = project.run(&["--isolate", "process", "--", "--test", "listed"]).exits(1);
+    done.says("2 selected = 1 passed + 1 failed").says("the reason").does_not_say("running 0 tests");
+}
+
+#[test]
+fn tests_with_a_kind_share_a_process() {
+    let project = with_main(&format!(
+        r#"static READY: std::sync::Once = std::sync::Once::new();
+        libtest_mimic::run(&[("[k] t0", || Ok(READY.call_once(|| ()))), ("[k] t1", || {CRASH}), ("[k] t2", || {NEEDS_THE_FIRST})])"#
+    ));
+    project.run(&["--slots", "1", "--", "--test", "listed"]).exits(1);
+    assert_eq!(not_passed(&project), ["[k] t1 crashed"]);
+}
+
+#[test]
+fn test_that_has_not_run_does_not_pass() {
+    let project = with_main(r#"libtest_mimic::run(&[(&format!("t{}", std::process::id()), || Err(String::new()))])"#);
+    let done = project.run(&["--isolate", "process", "--infra-retries", "0", "--", "--test", "listed"]).exits(3);
+    done.says("1 selected = 0 passed + 1 infra").says("no such test");
 }

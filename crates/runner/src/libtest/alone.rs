@@ -9,13 +9,15 @@ use std::time::{Duration, Instant};
 
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
-use super::mimic_log::reason_in;
+use super::mimic_log::{reason_in, without_kind};
 use super::{not_here, results};
 use crate::child::{End, Process};
 use crate::limits::{TAIL_BYTES_MAX, TRIM_BYTES_MAX};
 use crate::runner::Runner;
 
 const SECOND_RUN: &[u8] = b"[this is from a second run, alone: the test harness died before it printed the first]\n";
+/// Part of the harness's last line if its filter has matched no test.
+const NONE_HAS_RUN: &str = ". 0 passed; 0 failed; 0 ignored; 0 measured";
 
 /// Source for the outcome of a test without a log.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,8 +67,27 @@ pub(super) fn run(
     judged: Judged,
     time_max: Option<Duration>,
 ) -> io::Result<TestResult> {
+    let result = run_filter(runner, program, item, item.name(), judged, time_max)?;
+    let bare = without_kind(item.name());
+    if result.outcome != Outcome::Env || bare == item.name() {
+        return Ok(result);
+    }
+    // Before 0.7, libtest-mimic lists the kind of a test, but does not filter by it. If the old file cannot be
+    // removed, the new output is appended to it.
+    let _ = fs::remove_file(&item.output);
+    run_filter(runner, program, item, bare, judged, time_max)
+}
+
+fn run_filter(
+    runner: &Runner,
+    program: &Program,
+    item: &Item,
+    filter: &str,
+    judged: Judged,
+    time_max: Option<Duration>,
+) -> io::Result<TestResult> {
     let since = Instant::now();
-    let args = [item.name(), "--exact", "--nocapture"];
+    let args = [filter, "--exact", "--nocapture"];
     let started = output_of(item).and_then(|output| Process::start(program, &args, Some(item), output));
     let mut process = match started {
         Ok(process) => process,
@@ -108,10 +129,16 @@ fn result(item: &Item, end: End, judged: Judged) -> TestResult {
     // An unreadable output counts as empty. Then the harness has not reported success.
     let printed = tail_of(&item.output).unwrap_or_default();
     let printed = String::from_utf8_lossy(&printed);
-    let summary = printed.lines().rev().find_map(|line| line.strip_prefix("test result: ")).unwrap_or_default();
+    let mut summaries = printed.lines().rev().filter_map(|line| line.strip_prefix("test result: ")).peekable();
+    let last = summaries.peek().copied().unwrap_or_default();
+    // A program may call libtest-mimic several times.
+    let summary = summaries.find(|summary| !summary.contains(NONE_HAS_RUN)).unwrap_or(last);
     let outcome = match (judged, end.code) {
         (_, None) => Outcome::Crashed,
         (_, Some(_)) if summary.contains(" 1 ignored") => Outcome::Skipped,
+        (Judged::ByExitCode, Some(0)) if summary.contains(NONE_HAS_RUN) => {
+            return not_here(item, "its program has no such test: was it rebuilt, or do its names change?");
+        }
         (Judged::ByExitCode, Some(0)) => Outcome::Passed,
         (Judged::BySummary, Some(0)) if summary.starts_with("ok. 1 passed") => Outcome::Passed,
         (Judged::BySummary, Some(0)) if summary.starts_with("ok. 0 passed") => {

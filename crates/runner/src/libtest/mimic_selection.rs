@@ -10,6 +10,7 @@ use muster_frameworks::runner_protocol::{Item, Program};
 
 use super::batch::wait;
 use super::log::Log;
+use super::mimic_log::without_kind;
 use crate::child::Process;
 use crate::limits::{LIBTEST_NAMES_BYTES_MAX, MIMIC_LIST_BYTES_MAX};
 use crate::runner::Runner;
@@ -48,19 +49,25 @@ impl<'a> Selector<'a> {
         }
         let Some(names) = &self.names else { return Ok(None) };
         let wanted: BTreeSet<&str> = items.iter().map(Item::name).collect();
-        let skips = names.iter().filter(|name| !wanted.contains(name.as_str())).map(|name| format!("--skip={name}"));
-        words.selecting = skips.chain(["--exact".to_owned()]).collect();
-        if words.selecting.iter().map(|word| word.len() + ARGUMENT_BYTES).sum::<usize>() > LIBTEST_NAMES_BYTES_MAX {
-            return Ok(None);
+        let others: Vec<&str> = names.iter().map(String::as_str).filter(|name| !wanted.contains(name)).collect();
+        // Before 0.7, libtest-mimic lists the kind of a test, but does not skip by it.
+        let mut spellings = vec![others.clone(), others.into_iter().map(without_kind).collect()];
+        spellings.dedup();
+        for skipped in spellings {
+            words.selecting =
+                skipped.iter().map(|name| format!("--skip={name}")).chain(["--exact".to_owned()]).collect();
+            if words.selecting.iter().map(|word| word.len() + ARGUMENT_BYTES).sum::<usize>() > LIBTEST_NAMES_BYTES_MAX {
+                continue;
+            }
+            // A program may ignore `--skip`, or have other names in each start.
+            let selected = list(runner, self.program, log, &words)?.unwrap_or_default();
+            let places: BTreeMap<&str, usize> = selected.iter().map(String::as_str).zip(0..).collect();
+            if selected.len() == items.len() && places.keys().eq(&wanted) {
+                items.sort_by_cached_key(|item| places.get(item.name()).copied());
+                return Ok(Some(words));
+            }
         }
-        // A program may ignore `--skip`, or have other names in each start.
-        let Some(selected) = list(runner, self.program, log, &words)? else { return Ok(None) };
-        if selected.len() != items.len() || selected.iter().map(String::as_str).collect::<BTreeSet<_>>() != wanted {
-            return Ok(None);
-        }
-        let places: BTreeMap<&str, usize> = selected.iter().map(String::as_str).zip(0..).collect();
-        items.sort_by_cached_key(|item| places.get(item.name()).copied());
-        Ok(Some(words))
+        Ok(None)
     }
 }
 
