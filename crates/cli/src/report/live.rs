@@ -40,7 +40,10 @@ impl View {
         let ledger = progress.ledger.unwrap_or_default();
         let history =
             (progress.remaining_us > 0).then(|| Duration::from_micros(progress.remaining_us).saturating_sub(age));
-        let remaining = history.or_else(|| by_rate(&ledger, elapsed, done_before));
+        // The pace of quick tests says nothing about a long one, which is assumed to be half done.
+        let longest =
+            progress.running.first().map_or(Duration::ZERO, |one| Duration::from_micros(one.elapsed_us) + age);
+        let remaining = history.or_else(|| Some(by_rate(&ledger, elapsed, done_before)?.max(longest)));
         let Progress { running, doubtful, doubtful_names, .. } = progress.clone();
         Self { ledger, running, doubtful, doubtful_names, age, elapsed, remaining }
     }
@@ -218,6 +221,15 @@ mod tests {
         let unknown = Progress { remaining_us: 0, ..progress };
         assert_eq!(of(&unknown, 40), Some(Duration::from_secs(20)), "20 results in 10 s, 40 are left");
         assert_eq!(of(&unknown, 60), None, "nothing seen yet");
+    }
+
+    #[test]
+    fn long_test_counts_as_half_done() {
+        let ledger = Ledger { selected: 257, passed: 255, leased: 2, ..Default::default() };
+        let running = vec![Running { elapsed_us: 142_000_000, ..Default::default() }];
+        let progress = Progress { ledger: Some(ledger), running, ..Default::default() };
+        let view = View::of(&progress, Duration::from_secs(1), Duration::from_secs(156), 0);
+        assert_eq!(view.remaining, Some(Duration::from_secs(143)));
     }
 
     #[test]
