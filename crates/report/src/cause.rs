@@ -117,7 +117,10 @@ impl Cause {
         }
         // Nothing says which line matters, so all of them must be equal.
         let evidence = format!("{end}\n{}", output.replace(name, ""));
-        let last = output.lines().map(str::trim).rfind(|line| !line.is_empty()).filter(|line| !end.contains(line));
+        let mut lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
+        // A runner may have chosen a better line, such as the error above a usage text.
+        let has_quote = lines.clone().any(|line| end.strip_suffix(line).is_some_and(|head| head.ends_with(": ")));
+        let last = lines.next_back().filter(|line| !has_quote && !end.contains(line));
         (Self::titled(last.map_or_else(|| end.clone(), |last| format!("{end}: {last}"))), evidence)
     }
 }

@@ -173,6 +173,13 @@ mod tests {
     }
 
     #[test]
+    fn title_quotes_only_one_line_of_the_output() {
+        let title = |message| Cause::of(&failure(message, 0, "no flag -x\nUsage:\n  -v verbose\n")).unwrap().title;
+        assert!(title("it ended: no flag -x").ends_with("it ended: no flag -x"));
+        assert!(title("it ended").ends_with("it ended: -v verbose"));
+    }
+
+    #[test]
     fn compiler_error_is_one_cause() {
         let rows = ["a", "b"].map(|file| failure("", 0, &format!("cc {file}.c\nx.h:3:1: error: no type\nstop")));
         assert_eq!(counts(&rows), [2]);
