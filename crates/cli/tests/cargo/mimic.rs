@@ -111,3 +111,19 @@ fn test_that_has_not_run_does_not_pass() {
     let done = project.run(&["--isolate", "process", "--infra-retries", "0", "--", "--test", "listed"]).exits(3);
     done.says("1 selected = 0 passed + 1 infra").says("no such test");
 }
+
+/// With `--skip`, the program refuses to start, or has one more test, which must not run.
+#[test]
+fn tests_run_alone_if_skip_does_not_select_them() {
+    let more = r#"tests.push(("more", || std::fs::write("ran", "").map_err(|_| String::new())))"#;
+    for with_skip in ["std::process::exit(2)", more] {
+        let project = with_main(&format!(
+            r#"let mut tests: Vec<libtest_mimic::Test> = vec![("t0", || {CRASH}), ("t1", || Ok(())), ("t2", || Err(String::new()))];
+            if std::env::args().any(|word| word.starts_with("--skip")) {{ {with_skip} }}
+            libtest_mimic::run(&tests)"#
+        ));
+        project.run(&["--slots", "1", "--", "--test", "listed"]).exits(1);
+        assert_eq!(not_passed(&project), ["t0 crashed", "t2 failed"], "{with_skip}");
+        assert!(!project.sandbox.path("ran").exists());
+    }
+}
