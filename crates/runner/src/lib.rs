@@ -18,6 +18,7 @@ mod lister;
 mod main_loop;
 mod outputs;
 mod printed;
+mod process_end;
 mod relay;
 mod runner;
 mod selection;

@@ -16,10 +16,11 @@ use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::matching::Matching;
 use super::tally::Tally;
-use super::{Filled, crashed, filled, format_of, how, not_here, not_started, output, results};
+use super::{Filled, crashed, filled, format_of, not_here, not_started, output, results};
 use crate::child::{End, Process};
 use crate::complain;
 use crate::limits::{BATCH_TAIL_BYTES_MAX, SETTLE_MAX, STRANGERS_TOLD_MAX};
+use crate::process_end::how;
 use crate::runner::Runner;
 use crate::stream::{Step, Stream};
 

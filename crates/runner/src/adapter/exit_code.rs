@@ -6,8 +6,9 @@ use std::time::Instant;
 use muster_frameworks::adapter::Dialect;
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
-use super::{crashed, filled, how, not_started, output};
+use super::{crashed, filled, not_started, output};
 use crate::child::{End, Process};
+use crate::process_end::how;
 use crate::runner::Runner;
 
 /// Exit code of automake's tests if they cannot run here.

@@ -21,6 +21,7 @@ use muster_frameworks::parse::Format;
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use crate::child::End;
+use crate::process_end::ended_with;
 use crate::runner::Runner;
 use crate::unrunnable::not_here;
 
@@ -100,22 +101,7 @@ fn not_started(item: &Item, program: &Program, error: &io::Error) -> TestResult 
 
 /// Returns the result of a test whose process crashed.
 fn crashed(item: &Item, end: End) -> TestResult {
-    TestResult {
-        token: item.token,
-        outcome: Outcome::Crashed,
-        exit_code: end.code,
-        signal: end.signal,
-        core_dumped: end.core_dumped,
-        ..TestResult::default()
-    }
-}
-
-/// Describes the end of a process, for example `exit code 3`.
-fn how(end: End) -> String {
-    match end.code {
-        Some(code) => format!("exit code {code}"),
-        None => format!("signal {}", end.signal),
-    }
+    ended_with(TestResult { token: item.token, outcome: Outcome::Crashed, ..TestResult::default() }, end)
 }
 
 #[cfg(test)]

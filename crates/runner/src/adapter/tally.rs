@@ -3,9 +3,9 @@
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Expected};
 use muster_frameworks::runner_protocol::{Expectation, Item, Outcome, TestResult};
 
-use super::how;
 use crate::child::End;
 use crate::limits::NAMES_TOLD_MAX;
+use crate::process_end::how;
 
 /// Summary of several cases, with the details that a result needs.
 #[derive(Debug, Default)]

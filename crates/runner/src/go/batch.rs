@@ -19,6 +19,7 @@ use super::time_limit::TimeLimit;
 use crate::child::End;
 use crate::limits::{NOBODYS_BYTES_MAX, SETTLE_MAX};
 use crate::outputs::Held;
+use crate::process_end::{ended_with, how};
 use crate::runner::Runner;
 use crate::stream::{Step, Stream};
 use crate::termination::DelayedTermination;
@@ -470,14 +471,6 @@ fn failed_in(line: &str) -> Option<&str> {
 
 fn safe(line: &str) -> String {
     muster_frameworks::printable(line.as_bytes())
-}
-
-pub(super) fn how(end: End) -> String {
-    end.code.map_or_else(|| format!("signal {}", end.signal), |code| format!("exit code {code}"))
-}
-
-pub(super) fn ended_with(result: TestResult, end: End) -> TestResult {
-    TestResult { exit_code: end.code, signal: end.signal, core_dumped: end.core_dumped, ..result }
 }
 
 /// Returns the name of the test that a subtest belongs to.

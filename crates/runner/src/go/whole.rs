@@ -7,11 +7,11 @@ use std::time::Instant;
 use muster_frameworks::go::cover;
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
-use super::batch::{ended_with, how};
 use super::coverage;
 use super::flags::TestFlags;
 use crate::child::Process;
 use crate::limits::NOBODYS_BYTES_MAX;
+use crate::process_end::{ended_with, how};
 use crate::runner::Runner;
 use crate::unrunnable::not_here;
 

@@ -14,11 +14,12 @@ use rustix::event::{PollFd, PollFlags, poll};
 use super::call::{Call, Scope};
 use super::flight::{Flight, Since};
 use super::log::{Entry, Log};
-use super::results::{add_output, bytes_of, ended_with, failure, how, said, spoilt, suspect};
+use super::results::{add_output, bytes_of, failure, said, spoilt};
 use super::sections::{self, Wanted};
 use super::{Over, alone, not_here, plain};
 use crate::child::{End, Process};
 use crate::limits::{PAST_CAPTURE_SHOWN_BYTES_MAX, TAIL_BYTES_MAX};
+use crate::process_end::{ended_with, how, suspect};
 use crate::runner::Runner;
 
 /// Exit code of the harness when a test has failed.

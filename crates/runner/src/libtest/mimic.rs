@@ -16,9 +16,10 @@ use super::log::{Log, Word};
 use super::mimic_log::{Event, MimicLog, plain_name, without_kind};
 use super::mimic_selection::Selector;
 use super::not_here;
-use super::results::{add_output, bytes_of, ended_with, spoilt, suspect};
+use super::results::{add_output, bytes_of, spoilt};
 use crate::child::{End, Process};
 use crate::limits::{AGAIN_MAX, MIMIC_DEATHS_MAX};
+use crate::process_end::{ended_with, suspect};
 use crate::runner::Runner;
 
 /// A process and its tests.

@@ -8,9 +8,10 @@ use std::path::Path;
 use muster_frameworks::cargo::harness_words::Words;
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
-use super::results::{add_output, bytes_of, ended_with, failure, spoilt};
+use super::results::{add_output, bytes_of, failure, spoilt};
 use super::sections::{self, Wanted};
 use crate::child::Process;
+use crate::process_end::ended_with;
 use crate::runner::Runner;
 
 /// Returns true if the output complains about muster's option. The harness itself only calls it deprecated.

@@ -8,6 +8,7 @@ use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
 use crate::child::End;
 use crate::limits::PANIC_SEARCH_BYTES_MAX;
+use crate::process_end::{ended_with, how};
 
 /// Beginning of the line in which the harness gives its own reason for a failure.
 const NOTE: &str = "note: ";
@@ -71,28 +72,11 @@ pub(super) fn add_output(item: &Item, bytes: &[u8]) -> io::Result<()> {
     File::options().create(true).append(true).open(&item.output)?.write_all(bytes)
 }
 
-/// Describes the end of a process for people.
-pub(super) fn how(end: End) -> String {
-    end.code.map_or_else(|| format!("signal {}", end.signal), |code| format!("exit code {code}"))
-}
-
 /// Returns the changed result of the last test, for a process that ended with an error although no test had failed.
 pub(super) fn spoilt(result: TestResult, end: End) -> TestResult {
     let outcome = if end.code.is_some() { Outcome::Failed } else { Outcome::Crashed };
     let message = format!("after its tests, the program ended with {}", how(end));
     ended_with(TestResult { outcome, message, after_tests: true, ..result }, end)
-}
-
-/// Returns the result of a test that was not alone when its process ended. If all such tests pass alone, one fails.
-pub(super) fn suspect(result: TestResult, end: End) -> TestResult {
-    let message = format!("it was running with other tests when their process ended with {}", how(end));
-    let crash = if end.is_own() { how(end) } else { String::new() };
-    ended_with(TestResult { outcome: Outcome::Suspect, message, crash, ..result }, end)
-}
-
-/// Adds to the result how the process ended that the test crashed.
-pub(super) fn ended_with(result: TestResult, end: End) -> TestResult {
-    TestResult { exit_code: end.code, signal: end.signal, core_dumped: end.core_dumped, ..result }
 }
 
 #[cfg(test)]
