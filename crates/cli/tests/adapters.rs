@@ -256,3 +256,94 @@ fn no_process_starts_after_the_last_failure() {
         sandbox.run("run --framework sh --slots 1 --fail-fast").exits(1).says("19 passed + 1 failed + 280 cancelled");
     }
 }
+
+/// Returns a project with 40 tests that share processes of this script. The file `bad` names the first test that has
+/// company, and `has_bad` asks whether it is selected. `cases` writes a JUnit file with `$ids` as passes, and `$more`.
+fn shared(parse: &str, script: &str) -> Sandbox {
+    let helpers = r#"ids=" $* "
+[ $# -gt 1 ] && [ ! -e bad ] && echo $1 > bad
+[ -e bad ] && bad=$(cat bad)
+has_bad() { case $ids in *" $bad "*) ;; *) return 1;; esac; }
+passes() { for id in $ids; do echo "<testcase name='$id'/>"; done; }
+cases() { echo "<testsuite>$(passes)$more</testsuite>" > "$MUSTER_RESULTS"; }
+"#;
+    let results = if parse == "junit" { "results = '{slot}.xml'" } else { "" };
+    let sandbox = configured(&format!(
+        "[adapters.x]\nlist = 'cat ids'\nrun = ['sh', 'test.sh', '{{ids}}']\nparse = '{parse}'\n{results}\n"
+    ));
+    sandbox.write("ids", (10..50).map(|id| id.to_string() + "\n").collect::<String>());
+    sandbox.write("test.sh", format!("{helpers}{script}\n"));
+    sandbox
+}
+
+/// Runs such a project, in which exactly one test must fail. Returns its id.
+#[track_caller]
+fn only_failure(sandbox: &Sandbox) -> String {
+    sandbox.run("run --framework x --slots 1 --infra-retries 0").exits(1).says(" passed + 1 failed\n");
+    let failed = ends(sandbox).0.into_iter().filter(|(_, end)| end != "passed");
+    failed.map(|(name, _)| name.trim_start_matches("x ").to_owned()).collect()
+}
+
+/// Mocha writes no results at all then, and Jest leaves that file out.
+#[test]
+fn file_that_cannot_be_loaded_fails_alone() {
+    for script in ["has_bad && exit 1; cases", "has_bad && { ids=${ids#* $bad }; cases; exit 1; }; cases"] {
+        let sandbox = shared("junit", script);
+        assert_eq!([only_failure(&sandbox)], *sandbox.lines("bad"), "{script}");
+    }
+}
+
+/// Node and `rspec` show a failed hook only in their exit code. Vitest adds a case for an unhandled error.
+#[test]
+fn failure_without_a_test_is_traced_to_its_cause() {
+    let unhandled = "has_bad && more='<testcase name=\"unhandled\"><failure/></testcase>'; cases; ! has_bad";
+    for script in ["cases; ! has_bad", unhandled] {
+        let sandbox = shared("junit", script);
+        assert_eq!([only_failure(&sandbox)], *sandbox.lines("bad"), "{script}");
+    }
+}
+
+#[test]
+fn crash_that_needs_company_fails_the_run() {
+    for (parse, script, end) in [
+        (
+            "tap",
+            "echo 1..$#; echo ok - $1; [ $# -gt 1 ] && has_bad && exit 7; shift; for id; do echo ok - $id; done",
+            "exit code 7",
+        ),
+        (
+            "tap",
+            "echo 1..$#; printf 'ok - %s\\n' $ids; ulimit -c 0; [ $# -gt 1 ] && has_bad && kill -ABRT $$; :",
+            "signal 6",
+        ),
+        ("junit", "[ $# -gt 1 ] && has_bad && exit 7; cases", "exit code 7"),
+    ] {
+        let sandbox = shared(parse, script);
+        only_failure(&sandbox);
+        sandbox.run("tasks last --output json").says(&format!("ended with {end} while it ran beside other tests"));
+    }
+}
+
+#[test]
+fn killed_batch_fails_no_test() {
+    for kill in ["kill -9 $$", "exit 137"] {
+        let sandbox = shared("junit", &format!("[ $# -gt 1 ] && has_bad && {kill}; cases"));
+        sandbox.run("run --framework x --slots 1").exits(0).says("40 selected = 40 passed");
+        assert!(sandbox.path("bad").exists());
+    }
+}
+
+/// Vitest names the file as the class, `rspec` writes `./` before it, and Jest lists absolute paths.
+#[test]
+fn ids_may_be_classes_or_paths_in_another_spelling() {
+    let script = r#"for id; do case $id in
+./t/a.js) more="$more<testcase classname='t/a.js' name='one'/>";;
+b.rb) more="$more<testcase name='two' file='./b.rb'/>";;
+/*) more="$more<testcase name='three' file='c.js'/>";;
+x.D) more="$more<testcase classname='x.D' name='four'><failure/></testcase>";;
+esac; done; ids=; cases"#;
+    let sandbox = shared("junit", script);
+    let absolute = sandbox.path("").canonicalize().expect("it exists").join("c.js");
+    sandbox.write("ids", format!("./t/a.js\nb.rb\n{}\nx.D\n", absolute.display()));
+    assert_eq!(only_failure(&sandbox), "x.D");
+}

@@ -4,7 +4,7 @@
 //! Results are reported as they arrive, but the last one is held until the process has ended. If the process fails
 //! although no test failed, the run must not pass. Then the last test fails, because a shared teardown belongs to it. A
 //! test without a report is run again, alone, if the process died or failed. Otherwise the framework does not have that
-//! test.
+//! test. A results file is read after the end, so all its tests can still run alone to find the cause of a failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -14,15 +14,20 @@ use muster_frameworks::adapter::Dialect;
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format};
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
-use super::matching::Matching;
+use super::matching::{Containers, Matching};
 use super::tally::Tally;
 use super::{Filled, crashed, filled, format_of, not_here, not_started, output, results};
 use crate::child::{End, Process};
 use crate::complain;
 use crate::limits::{BATCH_TAIL_BYTES_MAX, SETTLE_MAX, STRANGERS_TOLD_MAX};
-use crate::process_end::how;
+use crate::process_end::{how, suspect};
 use crate::runner::Runner;
 use crate::stream::{Step, Stream};
+
+/// Exit codes of a shell that cannot start or find a command.
+const NOT_STARTED: [i32; 2] = [126, 127];
+/// Exit codes of a shell whose command got SIGKILL or SIGTERM.
+const KILLED: [i32; 2] = [137, 143];
 
 /// A process and its tests.
 struct BatchProcess<'a> {
@@ -134,28 +139,36 @@ impl BatchProcess<'_> {
             Err(error) => return Ok(Err(error)),
         };
         match results::read(path) {
-            Ok(cases) => self.take_all(runner, cases)?,
+            Ok(cases) => self.take_all(runner, &cases, end)?,
             Err(problem) => self.problem = Some(problem),
         }
         Ok(Ok(end))
     }
 
     /// Processes all cases of a file. Several cases of the same test are combined into one result.
-    fn take_all(&mut self, runner: &mut Runner, cases: Vec<CaseEnd>) -> io::Result<()> {
-        let mut tallies: BTreeMap<String, (Tally, bool)> = BTreeMap::new();
+    fn take_all(&mut self, runner: &mut Runner, cases: &[CaseEnd], end: End) -> io::Result<()> {
+        let containers = Containers::new(self.matching, self.waiting.keys());
+        let mut by_test: BTreeMap<String, Vec<&CaseEnd>> = BTreeMap::new();
         for case in cases {
-            let asked = |name: &str| self.waiting.contains_key(name);
-            let Some(name) = self.matching.find(&case, asked).map(str::to_owned) else {
-                self.stranger(&case);
-                continue;
-            };
-            let kept = self.waiting.get(&name).is_none_or(|item| output::add(item, &case.output));
-            let (tally, lost) = tallies.entry(name).or_default();
-            tally.add(&case);
-            *lost |= !kept;
+            let name = self.matching.find(case, |name| self.waiting.contains_key(name));
+            match name.or_else(|| containers.find(case)) {
+                Some(name) => by_test.entry(name.to_owned()).or_default().push(case),
+                None => self.stranger(case),
+            }
         }
-        for (name, (tally, lost)) in tallies {
+        let all_are_green = by_test.len() == self.waiting.len()
+            && by_test.values().flatten().all(|case| case.outcome != CaseOutcome::Failed);
+        if !self.alone && (self.fault.is_some() || (all_are_green && end.code != Some(0))) {
+            // Any test may be the cause, so all stay without a result and become suspects.
+            return Ok(());
+        }
+        for (name, cases) in by_test {
             let Some(item) = self.waiting.remove(&name) else { continue };
+            let (mut tally, mut lost) = (Tally::default(), false);
+            for case in cases {
+                tally.add(case);
+                lost |= !output::add(&item, &case.output);
+            }
             let mut result = tally.result(&item);
             (result.wall_us, result.output_lost) = (tally.wall_us(), lost);
             self.tell(runner, name, item, result)?;
@@ -253,6 +266,8 @@ impl BatchProcess<'_> {
     fn last(&mut self, item: &Item, result: TestResult, end: End) -> TestResult {
         let green = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
         let process = match (end.code, self.problem.take()) {
+            // A retry of this test alone would hide a crash that another one has caused.
+            (None, _) if green && !self.alone && end.is_own() => return suspect(result, end),
             (None, _) if green => return TestResult { output_bytes: result.output_bytes, ..crashed(item, end) },
             _ if self.any_failed => None,
             (Some(0), problem) => problem,
@@ -269,23 +284,39 @@ impl BatchProcess<'_> {
     }
 
     /// Returns the result of a test about which nothing was reported.
-    fn missing(&mut self, item: &Item, end: End) -> TestResult {
-        if let Some(message) = self.fault.take() {
-            let (outcome, phase) = (Outcome::Failed, "teardown".to_owned());
-            return TestResult { token: item.token, outcome, phase, message, ..TestResult::default() };
-        }
-        let in_order = end.code == Some(0);
-        let nothing = self.reported.is_empty();
-        match end.code {
-            None if self.alone => return crashed(item, end),
-            Some(0) if nothing && self.strangers == 0 => {
-                if let Some(why) = &self.skipped_all {
-                    let (outcome, message) = (Outcome::Skipped, why.clone());
-                    return TestResult { token: item.token, outcome, message, ..TestResult::default() };
-                }
+    fn missing(&self, item: &Item, end: End) -> TestResult {
+        let result = |outcome, phase: &str, message| TestResult {
+            token: item.token,
+            outcome,
+            phase: phase.to_owned(),
+            message,
+            ..TestResult::default()
+        };
+        let is_silent = self.reported.is_empty() && self.strangers == 0;
+        let has_failed = end.code.is_none_or(|code| code != 0 && !(is_silent && NOT_STARTED.contains(&code)));
+        match (&self.fault, &self.skipped_all) {
+            _ if !self.alone && (has_failed || self.fault.is_some()) => {
+                TestResult { crash: self.unexplained(end), ..suspect(result(Outcome::Suspect, "", String::new()), end) }
             }
-            _ => {}
+            (Some(fault), _) => result(Outcome::Failed, "teardown", fault.clone()),
+            _ if end.code.is_none() => crashed(item, end),
+            _ if has_failed => result(Outcome::Failed, "call", self.nothing_reported(end)),
+            (_, Some(why)) if is_silent && end.code == Some(0) => result(Outcome::Skipped, "", why.clone()),
+            _ => not_here(item, self.nothing_reported(end)),
         }
+    }
+
+    /// Describes an end that must fail the run even if all suspects pass alone. Returns an empty text for other ends.
+    fn unexplained(&self, end: End) -> String {
+        match end.code {
+            _ if self.fault.is_some() => "a failure of no requested test".to_owned(),
+            Some(code) if self.any_failed || KILLED.contains(&code) => String::new(),
+            _ if end.is_own() => how(end),
+            _ => String::new(),
+        }
+    }
+
+    fn nothing_reported(&self, end: End) -> String {
         let mut message = format!("the framework reported nothing about it ({})", how(end));
         if let Some(problem) = &self.problem {
             message = format!("{message}: {problem}");
@@ -293,8 +324,6 @@ impl BatchProcess<'_> {
         if let Some(stranger) = &self.first_stranger {
             message = format!("{message}; it reported {stranger}, which was not requested");
         }
-        let again = !self.alone && (end.code.is_none() || (!in_order && !nothing));
-        let result = not_here(item, message);
-        if again { TestResult { outcome: Outcome::Suspect, ..result } } else { result }
+        message
     }
 }

@@ -1,5 +1,8 @@
 //! Matches a reported case to one of the requested tests.
 
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
 use muster_frameworks::adapter::Parse;
 use muster_frameworks::parse::{CaseEnd, Format};
 
@@ -30,6 +33,27 @@ impl<'a> Matching<'a> {
         let qualified = matches!(self.parse, Parse::Junit | Parse::Printed(Format::Test2json));
         let suffixes = id.match_indices("::").map(|(at, mark)| &id[at + mark.len()..]).filter(|_| qualified);
         std::iter::once(id).chain(suffixes).find(|name| is_asked(name))
+    }
+}
+
+/// Requested tests that may be files or classes of a JUnit file, and so contain its cases.
+pub(super) struct Containers<'a> {
+    cwd: &'a Path,
+    /// Ids by their absolute paths. Paths compare equal with and without `./`.
+    ids: BTreeMap<PathBuf, String>,
+}
+
+impl<'a> Containers<'a> {
+    pub(super) fn new<'i>(matching: Matching<'a>, ids: impl Iterator<Item = &'i String>) -> Self {
+        let cwd = Path::new(matching.cwd);
+        Self { cwd, ids: ids.map(|id| (cwd.join(id), id.clone())).collect() }
+    }
+
+    /// Returns the id that names the file or the class of a case.
+    pub(super) fn find(&self, case: &CaseEnd) -> Option<&str> {
+        let classes = case.id.rmatch_indices("::").map(|(at, _)| &case.id[..at]);
+        let mut names = std::iter::once(case.file.as_str()).chain(classes).filter(|name| !name.is_empty());
+        names.find_map(|name| self.ids.get(&self.cwd.join(name))).map(String::as_str)
     }
 }
 

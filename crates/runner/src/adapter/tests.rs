@@ -139,7 +139,8 @@ fn unreported_test_never_passes() {
     let stranger = several("tap", "echo 1..1; echo ok 1 - c", &["a"]);
     assert_eq!(stranger[0][1], "env");
     assert!(stranger[0][2].contains("it reported c, which was not requested"), "{stranger:?}");
-    assert_eq!(outcomes("exit 3", &["a", "b"]), ["env", "env"], "it broke before the first test");
+    assert_eq!(outcomes("exit 3", &["a", "b"]), ["suspect", "suspect"], "one of them may not load");
+    assert_eq!(outcomes("no-such-framework", &["a", "b"]), ["env", "env"]);
     assert_eq!(outcomes("echo '1..0 # SKIP all'", &["a", "b"]), ["skipped", "skipped"]);
 }
 
@@ -150,7 +151,7 @@ fn tests_lost_in_a_crash_are_suspect() {
     assert_eq!(outcomes(killed, &["b"]), ["crashed"]);
     let stopped = "echo 1..3; echo not ok 1 - a; exit 1";
     assert_eq!(outcomes(stopped, &["a", "b"]), ["failed", "suspect"]);
-    assert_eq!(outcomes("exit 1", &["b"]), ["env"], "alone it has said nothing either");
+    assert_eq!(outcomes("exit 1", &["b"]), ["failed"], "as with {{id}}");
 }
 
 #[test]
