@@ -206,7 +206,7 @@ fn case(node: Node<'_, '_>, line: usize, comma: Comma) -> CaseEnd {
     end.message = match (outcome, reason) {
         (CaseOutcome::Passed, _) => String::new(),
         (CaseOutcome::Failed, None) => "failed".into(),
-        (outcome, reason) => message(outcome, reason),
+        (outcome, reason) => message(outcome, reason, name),
     };
     let attribute = |name: &str| node.attribute(name).or_else(|| reason?.attribute(name));
     end.file = file(attribute("file").unwrap_or_default().as_bytes());
@@ -218,16 +218,25 @@ fn case(node: Node<'_, '_>, line: usize, comma: Comma) -> CaseEnd {
 }
 
 /// Returns the message, or a replacement if there is none.
-fn message(outcome: CaseOutcome, reason: Option<Node<'_, '_>>) -> String {
+fn message(outcome: CaseOutcome, reason: Option<Node<'_, '_>>, name: &str) -> String {
     let Some(reason) = reason else { return String::new() };
     let said = joined(reason.attribute("message").unwrap_or_default().lines().map(str::as_bytes));
+    if outcome == CaseOutcome::Skipped && said == "true" {
+        // Node writes this for a skip without a reason.
+        return String::new();
+    }
     if !said.is_empty() {
         return said;
     }
     let text = text(reason);
-    let first = text.lines().find(|line| !line.trim().is_empty());
-    match first.or_else(|| reason.attribute("type")) {
-        Some(text) => joined([text.as_bytes()]),
+    // PHPUnit begins with the name of the test.
+    let is_name = |line: &str| line.strip_suffix(name).is_some_and(|class| class.ends_with("::"));
+    let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !is_name(line));
+    match lines.next().or_else(|| reason.attribute("type")) {
+        Some(first) => {
+            let second = lines.next().filter(|_| first.ends_with(':'));
+            joined(std::iter::once(first).chain(second).map(str::as_bytes))
+        }
         None if outcome == CaseOutcome::Failed => "failed".into(),
         None => String::new(),
     }
@@ -337,6 +346,18 @@ E</failure><system-out><![CDATA[printed ]]><![CDATA[]] &gt;]]></system-out>
         assert_eq!((cases[1].wall_us, cases[4].wall_us), (Some(1_234_500_000), None));
         let output = String::from_utf8_lossy(&cases[1].output);
         assert_eq!(output, "def x():\n> assert 1 == 2\nE\nprinted ]] &gt;\nerr\u{fffd}[0m\n");
+    }
+
+    #[test]
+    fn message_has_the_reason() {
+        for (inside, message) in [
+            ("<failure>Cart::adds\n2 is not 1.\n\nCart.php:2</failure>", "2 is not 1."),
+            ("<failure>Values differ:\n\n1 !== 2\n at a.js</failure>", "Values differ: 1 !== 2"),
+            ("<skipped message='true'/>", ""),
+        ] {
+            let xml = format!("<testsuite><testcase name='adds'>{inside}</testcase></testsuite>");
+            assert_eq!(read(xml.as_bytes()).expect("a file")[0].message, message);
+        }
     }
 
     #[test]

@@ -1,11 +1,12 @@
 //! The Test Anything Protocol, versions 12 to 14 (<https://testanything.org/tap-version-14-specification.html>).
 //!
 //! A test point ends a test, but its details follow. So the point is held until the next point, the plan or the end. A
-//! passed point is only held until no output arrives for a moment. A subtest comes before the point of its parent and
-//! counts as the parent's output.
+//! passed point is only held until no output arrives for a moment. A subtest comes before the point of its parent, or
+//! after it in braces, and counts as the parent's output.
 
 mod diagnosis;
 mod grammar;
+mod subtests;
 
 use std::collections::BTreeSet;
 
@@ -15,6 +16,7 @@ use super::{CaseEnd, CaseOutcome, Event, Expected, output};
 use crate::limits::{CASE_OUTPUT_BYTES_MAX, STREAM_PROBLEMS_MAX, TAP_POINTS_MAX};
 use diagnosis::Diagnosis;
 use grammar::{Directive, Line, Point};
+use subtests::Subtests;
 
 /// The sink.
 #[derive(Default)]
@@ -22,6 +24,7 @@ pub(super) struct Tap {
     pending: Option<Pending>,
     /// Indented lines, which belong to the next point.
     upcoming: Vec<u8>,
+    subtests: Subtests,
     count: Count,
     /// Owner of the output in the rest of a long line.
     rest: Whose,
@@ -33,6 +36,40 @@ struct Pending {
     diagnosis: Diagnosis,
     /// True if no other line followed the point, so a diagnosis can begin.
     fresh: bool,
+    subtests: Subtests,
+    indented: Indented,
+}
+
+/// Meaning of the indented lines after a point.
+#[derive(Clone, Copy, PartialEq)]
+enum Indented {
+    /// They are subtests of the next point.
+    OfNext,
+    /// They are its own subtests, up to a closing brace.
+    Subtests,
+    /// They describe its failure in free text, as Mocha prints it.
+    Text,
+}
+
+impl Pending {
+    /// Reads a line if it belongs to this point, and returns true in that case.
+    fn takes(&mut self, line: &[u8]) -> bool {
+        let fresh = std::mem::take(&mut self.fresh);
+        if self.diagnosis.takes(line) || fresh && self.diagnosis.begins(line) {
+            return true;
+        }
+        let is_indented = line.first().is_none_or(u8::is_ascii_whitespace);
+        let is_text = || Line::of(line) == Line::Indented && Line::of(line.trim_ascii_start()) == Line::Other;
+        if fresh && self.indented == Indented::OfNext && self.end.outcome == CaseOutcome::Failed && is_text() {
+            self.indented = Indented::Text;
+        }
+        match self.indented {
+            Indented::Subtests if is_indented => self.subtests.read(line),
+            Indented::Text if is_indented => self.diagnosis.free_text(line),
+            _ => return std::mem::replace(&mut self.indented, Indented::OfNext) == Indented::Subtests && line == b"}",
+        }
+        true
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -73,7 +110,7 @@ impl Sink for Tap {
     fn settle(&mut self, events: &mut Vec<Event>) {
         let is_over = |pending: &Pending| {
             let passed = pending.end.outcome != CaseOutcome::Failed;
-            passed && !pending.diagnosis.goes_on()
+            passed && !pending.diagnosis.goes_on() && pending.indented == Indented::OfNext
         };
         if self.pending.as_ref().is_some_and(is_over) {
             self.end_pending(events);
@@ -90,11 +127,8 @@ impl Tap {
     /// Reads a line and returns the owner of any further output on it.
     fn take(&mut self, line: &[u8], events: &mut Vec<Event>) -> Whose {
         let text = without_newline(line);
-        if let Some(pending) = &mut self.pending {
-            let fresh = std::mem::take(&mut pending.fresh);
-            if pending.diagnosis.takes(text) || fresh && pending.diagnosis.begins(text) {
-                return self.output(Whose::Pending, line, events);
-            }
+        if self.pending.as_mut().is_some_and(|pending| pending.takes(text)) {
+            return self.output(Whose::Pending, line, events);
         }
         match Line::of(text) {
             Line::Silent => Whose::Dropped,
@@ -108,6 +142,7 @@ impl Tap {
             Line::Comment(comment) => self.comment(line, comment, events),
             Line::Indented => {
                 self.end_pending(events);
+                self.subtests.read(text);
                 self.output(Whose::Upcoming, line, events)
             }
             Line::Other if !self.upcoming.is_empty() && text.trim_ascii().is_empty() => {
@@ -162,7 +197,9 @@ impl Tap {
             Some(Directive::Time(_)) | None => {}
         }
         end.output = std::mem::take(&mut self.upcoming);
-        self.pending = Some(Pending { end, diagnosis: Diagnosis::default(), fresh: true });
+        let indented = if point.opens { Indented::Subtests } else { Indented::OfNext };
+        let subtests = std::mem::take(&mut self.subtests);
+        self.pending = Some(Pending { end, diagnosis: Diagnosis::default(), fresh: true, subtests, indented });
         Whose::Dropped
     }
 
@@ -189,14 +226,18 @@ impl Tap {
     }
 
     fn end_pending(&mut self, events: &mut Vec<Event>) {
-        let Some(Pending { mut end, mut diagnosis, .. }) = self.pending.take() else { return };
+        let Some(Pending { mut end, mut diagnosis, subtests, .. }) = self.pending.take() else { return };
         end.wall_us = end.wall_us.or(diagnosis.wall_us);
         if end.outcome == CaseOutcome::Failed {
-            end.message = diagnosis.message();
-            if end.message.is_empty() {
+            (end.message, (end.file, end.line)) = (diagnosis.message(), diagnosis.place());
+            if let Some(failure) = subtests.failure().filter(|_| subtests::is_summary(&end.message)) {
+                end.message = failure.message;
+                if !failure.place.0.is_empty() {
+                    (end.file, end.line) = failure.place;
+                }
+            } else if end.message.is_empty() {
                 end.message = "not ok".into();
             }
-            (end.file, end.line) = diagnosis.place();
         }
         events.push(Event::Ended(end));
     }
@@ -204,6 +245,7 @@ impl Tap {
     /// Ends the held point and passes on output for which no point can follow.
     fn close(&mut self, events: &mut Vec<Event>) {
         self.end_pending(events);
+        self.subtests = Subtests::default();
         if !self.upcoming.is_empty() {
             events.push(Event::Output { id: None, bytes: std::mem::take(&mut self.upcoming) });
         }

@@ -51,7 +51,9 @@ impl<'a> Containers<'a> {
 
     /// Returns the id that names the file or the class of a case.
     pub(super) fn find(&self, case: &CaseEnd) -> Option<&str> {
-        let classes = case.id.rmatch_indices("::").map(|(at, _)| &case.id[..at]);
+        // The class or the name may contain `::`, too.
+        let classes =
+            [case.id.rsplit_once("::"), case.id.split_once("::")].into_iter().flatten().map(|(class, _)| class);
         let mut names = std::iter::once(case.file.as_str()).chain(classes).filter(|name| !name.is_empty());
         names.find_map(|name| self.ids.get(&self.cwd.join(name))).map(String::as_str)
     }

@@ -132,7 +132,9 @@ impl Received<'_> {
     fn result(&self, end: End, parse: Parse) -> TestResult {
         // All test points belong to this test, whatever their names are.
         let points = parse == Parse::Printed(Format::Tap);
-        let tally = if points || self.own.is_empty() { &self.all } else { &self.own };
+        // A failed hook may be a case without the test's name.
+        let explains_end = end.code != Some(0) && !self.own.has_failed() && self.all.has_failed();
+        let tally = if points || self.own.is_empty() || explains_end { &self.all } else { &self.own };
         let (skipped_all, problem) = (self.skipped_all.as_deref(), self.problem.as_deref());
         let mut result = judge(self.item, tally, end, skipped_all, problem);
         // Without results, success of the command does not show the test's outcome.

@@ -97,10 +97,19 @@ impl Tally {
             return first.message.clone();
         }
         if self.failed == 1 {
-            return format!("{}: {}", first.id, first.message);
+            return format!("{}: {}", short_name(&first.id, item), first.message);
         }
         let more = if self.failed > self.names.len() { ", ..." } else { "" };
-        format!("{} of {} failed: {}{more}", self.failed, self.cases, self.names.join(", "))
+        let names: Vec<&str> = self.names.iter().map(|id| short_name(id, item)).collect();
+        format!("{} of {} failed: {}{more}", self.failed, self.cases, names.join(", "))
+    }
+}
+
+/// Returns the id of a case without a class that only repeats its name, as in Jest, or that of its test, as in Vitest.
+fn short_name<'a>(id: &'a str, item: &Item) -> &'a str {
+    match id.split_once("::") {
+        Some((class, name)) if class == name || class == item.name() => name.trim(),
+        _ => id,
     }
 }
 

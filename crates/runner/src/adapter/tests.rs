@@ -202,3 +202,13 @@ fn background_child_delays_no_result() {
     assert_eq!(outcomes("echo 1..1; echo ok 1 - a; sleep 30 >&1 & exit 0", &["a"]), ["passed"]);
     assert_eq!(one("tap", "echo 1..1; echo ok 1; sleep 30 & exit 0")[1], "passed");
 }
+
+#[test]
+fn message_names_the_failed_case() {
+    for (class, shown) in [("x", "hook"), ("hook", "hook"), ("cart", "cart::hook")] {
+        let cases =
+            format!("<testcase name='x'/><testcase classname='{class}' name='hook'><error message='no'/></testcase>");
+        let script = format!("echo \"<testsuite>{cases}</testsuite>\" > $MUSTER_RESULTS; exit 1");
+        assert_eq!(one("junit", &script)[1..3], ["failed", &format!("{shown}: no")]);
+    }
+}

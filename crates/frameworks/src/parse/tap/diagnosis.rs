@@ -1,5 +1,5 @@
-//! Reads a test's description of its failure: from a YAML block below its point, or from comments. Only simple values
-//! are read; the whole text is output anyway.
+//! Reads a test's description of its failure: from a YAML block below its point, from comments or from free text.
+//! Only simple values are read; the whole text is output anyway.
 
 use muster_input::decimal::{self, Comma};
 
@@ -14,6 +14,10 @@ pub(super) struct Diagnosis {
     error: String,
     /// Comment lines.
     comments: Vec<Vec<u8>>,
+    /// True if `comments` has free text. Comments after that are about the whole run.
+    has_free_text: bool,
+    /// True if free text has reached its stack trace.
+    in_trace: bool,
     file: String,
     line: u32,
     /// Place of a call or of the test, used if the other two are missing.
@@ -28,6 +32,8 @@ struct Yaml {
     indent: usize,
     /// Key of a text with several lines, and the lines so far.
     text: Option<(Key, Vec<Vec<u8>>)>,
+    /// True if the deeper lines are the entries of `error`.
+    in_error: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -51,7 +57,7 @@ impl Diagnosis {
     pub(super) fn begins(&mut self, line: &[u8]) -> bool {
         let begins = indent(line) > 0 && line.trim_ascii() == b"---";
         if begins {
-            self.yaml = Some(Yaml { indent: indent(line), text: None });
+            self.yaml = Some(Yaml { indent: indent(line), text: None, in_error: false });
         }
         begins
     }
@@ -70,9 +76,14 @@ impl Diagnosis {
                 && lines.len() < CASE_MESSAGE_LINES_MAX
             {
                 lines.push(text[..text.len().min(CASE_MESSAGE_BYTES_MAX)].to_vec());
+            } else if let Some(value) = text.strip_prefix(b"message:").filter(|_| yaml.in_error) {
+                // The closing quote may be on a later line.
+                let value = unquoted(value.trim_ascii());
+                (yaml.in_error, self.error) = (false, one_line(value.strip_prefix(b"\"").unwrap_or(value)));
             }
             return true;
         }
+        yaml.in_error = text == b"error:";
         self.end_text();
         match text {
             b"..." => self.end_yaml(),
@@ -126,12 +137,29 @@ impl Diagnosis {
 
     /// Reads a comment.
     pub(super) fn comment(&mut self, text: &[u8]) {
+        if self.has_free_text {
+            return;
+        }
         let text = text.trim_ascii();
         if let Some((file, line)) = spoken_place(text) {
             if self.place.is_none() {
                 self.place = Some((file, line));
             }
         } else if !text.is_empty() && self.comments.len() < CASE_MESSAGE_LINES_MAX {
+            self.comments.push(text[..text.len().min(CASE_MESSAGE_BYTES_MAX)].to_vec());
+        }
+    }
+
+    /// Reads a line of a message that a stack trace follows. The trace begins by repeating the message.
+    pub(super) fn free_text(&mut self, line: &[u8]) {
+        let text = line.trim_ascii();
+        self.has_free_text = true;
+        let frame = text.strip_prefix(b"at ").and_then(call);
+        self.in_trace |= frame.is_some() || self.comments.first().is_some_and(|first| repeats(text, first));
+        if self.place.is_none() {
+            self.place = frame;
+        }
+        if !self.in_trace && !text.is_empty() && self.comments.len() < CASE_MESSAGE_LINES_MAX {
             self.comments.push(text[..text.len().min(CASE_MESSAGE_BYTES_MAX)].to_vec());
         }
     }
@@ -146,8 +174,8 @@ impl Diagnosis {
             return std::mem::take(&mut self.error);
         }
         // The first line of Perl's comment only repeats the name.
-        let repeats = |line: &Vec<u8>| line.starts_with(b"Failed test") || line.starts_with(b"Failed (TODO) test");
-        let told = self.comments.iter().filter(|line| !repeats(line)).map(Vec::as_slice);
+        let is_name = |line: &Vec<u8>| line.starts_with(b"Failed test") || line.starts_with(b"Failed (TODO) test");
+        let told = self.comments.iter().filter(|line| !is_name(line)).map(Vec::as_slice);
         match joined(told) {
             message if message.is_empty() => joined(self.comments.iter().map(Vec::as_slice)),
             message => message,
@@ -163,6 +191,11 @@ impl Diagnosis {
     }
 }
 
+/// Returns true for a line such as `TypeError: MESSAGE`.
+fn repeats(line: &[u8], message: &[u8]) -> bool {
+    line.strip_suffix(message).is_some_and(|before| before.ends_with(b": "))
+}
+
 fn unquoted(value: &[u8]) -> &[u8] {
     let between = |quote: &[u8]| value.strip_prefix(quote).and_then(|value| value.strip_suffix(quote));
     between(b"'").or_else(|| between(b"\"")).unwrap_or(value)
@@ -174,7 +207,8 @@ fn call(text: &[u8]) -> Option<(String, u32)> {
         let text = text.strip_suffix(b")")?;
         Some(&text[rfind(text, b"(")? + 1..])
     };
-    place(inner().unwrap_or(text)).or_else(|| path_and_line(text))
+    let path = inner().unwrap_or(text);
+    place(path.strip_prefix(b"file://").unwrap_or(path)).or_else(|| path_and_line(text))
 }
 
 /// Parses `at t/x.t line 4.` from Perl, and `(in test file x.bats, line 3)` from bats, also after the place of a

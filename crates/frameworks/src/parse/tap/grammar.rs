@@ -32,6 +32,8 @@ pub(super) struct Point<'a> {
     pub(super) description: Vec<u8>,
     pub(super) directive: Option<Directive<'a>>,
     pub(super) wall_us: Option<u64>,
+    /// True if its subtests follow it in braces, as Vitest prints them.
+    pub(super) opens: bool,
 }
 
 /// Directive after a `#`.
@@ -96,7 +98,9 @@ fn point(ok: bool, rest: &[u8]) -> Point<'_> {
     if number.is_some() {
         rest = rest[digits..].trim_ascii_start();
     }
-    let (description, directive) = split_directive(rest, ok);
+    // Without a directive before it, the brace may be part of the description.
+    let opened = rest.strip_suffix(b" {").map(|rest| split_directive(rest, ok)).filter(|(_, found)| found.is_some());
+    let (description, directive) = opened.unwrap_or_else(|| split_directive(rest, ok));
     let description = description.trim_ascii_end();
     let description = match description.strip_prefix(b"-") {
         Some(text) if text.first().is_none_or(u8::is_ascii_whitespace) => text.trim_ascii_start(),
@@ -107,7 +111,7 @@ fn point(ok: bool, rest: &[u8]) -> Point<'_> {
         _ => None,
     };
     let directive = directive.filter(|directive| !matches!(directive, Directive::Time(_)));
-    Point { ok, number, description: unescaped(description), directive, wall_us }
+    Point { ok, number, description: unescaped(description), directive, wall_us, opens: opened.is_some() }
 }
 
 /// Splits at the first `#` that is not escaped and begins a directive. Any other `#` belongs to the description.

@@ -195,3 +195,70 @@ fn older_spellings_are_read() {
     assert_eq!(ended(&read("1..1\nnot ok 1 # skipped rows\n"))[0].outcome, CaseOutcome::Failed);
     assert_eq!(read("1..2\rok 1 # Skipped: no db\rnot ok 2\r"), read("1..2\nok 1 # SKIP no db\nnot ok 2\n"));
 }
+
+/// Returns message and place of each point.
+fn reasons(text: &str) -> Vec<String> {
+    let events = read(text);
+    ended(&events).iter().map(|end| format!("{} @{}:{}", end.message, end.file, end.line)).collect()
+}
+
+#[test]
+fn failed_subtest_explains_its_parent() {
+    assert_eq!(reasons(PERL)[6], "inner bad: Failed test 'inner bad' @a.t:7");
+    let node = |own: &str| {
+        let yaml = |indent: &str, line: u32, error: &str| {
+            ["---".into(), format!("location: '/a.js:{line}:1'"), format!("error: '{error}'"), "...".into()]
+                .map(|text: String| format!("{indent}  {text}\n"))
+                .concat()
+        };
+        let [leaf, inner, outer] = [yaml("        ", 3, "boom"), yaml("    ", 2, "1 subtest failed"), yaml("", 1, own)];
+        format!(
+            "        not ok 1 - later # TODO\n        not ok 2 - bad\n{leaf}        1..2\n    not ok 1 - inner\n{inner}\
+             not ok 1 - outer\n{outer}not ok 2 - next\n1..2\n"
+        )
+    };
+    assert_eq!(reasons(&node("1 subtest failed")), ["bad: boom @/a.js:3", "not ok @:0"]);
+    assert_eq!(reasons(&node("no database"))[0], "no database @/a.js:1");
+}
+
+/// The layout of Vitest 5.
+const BRACES: &str = r#"1..3
+not ok 1 - a.js # time=14.33ms {
+    1..1
+    not ok 1 - cart # time=11.80ms {
+        1..2
+        ok 1 - good # time=3.99ms
+        not ok 2 - bad # time=6.14ms
+            ---
+            error:
+                name: "Error"
+                message: "boom"
+            at: "/a.js:2:21"
+            ...
+    }
+}
+ok 2 - b.js # SKIP {
+    1..1
+    ok 1 - off # SKIP
+}
+ok 3 - parses {
+"#;
+
+#[test]
+fn subtests_in_braces_follow_their_parent() {
+    assert_eq!(reasons(BRACES), ["bad: boom @/a.js:2", " @:0", " @:0"]);
+    let events = read(BRACES);
+    let ends = ended(&events);
+    assert!(ends[0].output.ends_with(b"...\n    }\n}\n"));
+    assert_eq!(String::from_utf8_lossy(&ends[1].output), "    1..1\n    ok 1 - off # SKIP\n}\n");
+    assert_eq!((ends[2].id.as_str(), ends[2].output.len(), problems(BRACES).len()), ("parses {", 0, 0));
+}
+
+/// The layout of Mocha 12.
+#[test]
+fn text_below_a_failure_is_its_message() {
+    let text = "not ok 1 bad\n  differ:\n  \n  1 !== 2\n  AssertionError: differ:\n  1 !== 2\n      at f (file:///a.js:2:33)\n\
+                \x20     at g (b.js:5:1)\n# a summary\nok 2 good\n1..2\n";
+    assert_eq!(reasons(text), ["differ: 1 !== 2 @/a.js:2", " @:0"]);
+    assert!(ended(&read(text))[1].output.is_empty());
+}
