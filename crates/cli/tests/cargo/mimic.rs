@@ -122,7 +122,7 @@ fn tests_run_alone_if_skip_does_not_select_them() {
             if std::env::args().any(|word| word.starts_with("--skip")) {{ {with_skip} }}
             libtest_mimic::run(&tests)"#
         ));
-        project.run(&["--slots", "1", "--", "--test", "listed"]).exits(1);
+        project.run(&["--slots", "1", "--", "--test", "listed"]).exits(1).says("[this test ran alone, without");
         assert_eq!(not_passed(&project), ["t0 crashed", "t2 failed"], "{with_skip}");
         assert!(!project.sandbox.path("ran").exists());
     }

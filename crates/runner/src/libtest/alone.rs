@@ -16,6 +16,8 @@ use crate::limits::{TAIL_BYTES_MAX, TRIM_BYTES_MAX};
 use crate::runner::Runner;
 
 const SECOND_RUN: &[u8] = b"[this is from a second run, alone: the test harness died before it printed the first]\n";
+const WITHOUT_COMPANY: &[u8] =
+    b"[this test ran alone, without earlier tests: muster could not run them in one process]\n";
 /// Part of the harness's last line if its filter has matched no test.
 const NONE_HAS_RUN: &str = ". 0 passed; 0 failed; 0 ignored; 0 measured";
 
@@ -50,16 +52,38 @@ pub(super) fn execute(
     begun: &mut BTreeSet<u64>,
     judged: Judged,
 ) -> io::Result<()> {
-    if begun.insert(item.token) {
-        runner.begins(item.token)?;
-        runner.flush()?;
-    }
+    begin(runner, item, begun)?;
     let result = run(runner, program, item, judged, None)?;
     runner.ended(result)?;
     runner.flush()
 }
 
-/// Does the same without messages to the keeper, and for `time_max` at most.
+/// Executes a test that should have shared its process. A failure says so, because that may be its cause.
+pub(super) fn execute_as_fallback(
+    runner: &mut Runner,
+    program: &Program,
+    item: &Item,
+    begun: &mut BTreeSet<u64>,
+) -> io::Result<()> {
+    begin(runner, item, begun)?;
+    let mut result = run(runner, program, item, Judged::ByExitCode, None)?;
+    if matches!(result.outcome, Outcome::Failed | Outcome::Crashed) {
+        result.output_lost = results::add_output(item, WITHOUT_COMPANY).is_err();
+        result.output_bytes = results::bytes_of(item);
+    }
+    runner.ended(result)?;
+    runner.flush()
+}
+
+fn begin(runner: &mut Runner, item: &Item, begun: &mut BTreeSet<u64>) -> io::Result<()> {
+    if begun.insert(item.token) {
+        runner.begins(item.token)?;
+        runner.flush()?;
+    }
+    Ok(())
+}
+
+/// Runs a test in a process of its own, without messages to the keeper, and for `time_max` at most.
 pub(super) fn run(
     runner: &Runner,
     program: &Program,

@@ -111,13 +111,14 @@ impl Libtest {
         runner: &mut Runner,
         program: &Program,
         alone: bool,
-        mut items: Vec<Item>,
+        items: Vec<Item>,
     ) -> io::Result<()> {
         let mut begun = BTreeSet::new();
         let is_worth_it = runner.company.is_some() || items.len() >= MIMIC_SHARED_TESTS_MIN;
         if program.together && !alone && (is_worth_it || is_all(program, items.len())) {
             let log = log_of(&mut self.log, runner)?;
-            items = mimic::execute(runner, program, log, &mut begun, items)?;
+            let rest = mimic::execute(runner, program, log, &mut begun, items)?;
+            return rest.iter().try_for_each(|item| alone::execute_as_fallback(runner, program, item, &mut begun));
         }
         items.iter().try_for_each(|item| alone::execute(runner, program, item, &mut begun, alone::Judged::ByExitCode))
     }
