@@ -34,6 +34,8 @@ pub const WORKERS_DRAINED_MAX: usize = 10_000;
 pub const RESERVED_NAMES_MAX: usize = 10_000;
 /// Leases that one session may ask for.
 pub const SESSION_LEASES_MAX: u32 = 4_096;
+/// Leases for each slot that a session may hold of batched tests, however small its share of the run is.
+pub const BATCHED_SHARE_MIN: u64 = 2;
 /// With fewer leases of a suite's whole group, a session gets more of them first. It asks again before so many have ended.
 pub const GROUP_LEASES_LOW: u32 = SESSION_LEASES_MAX / 2;
 /// Leases that it may hold with the tests of whole groups and programs. A larger program runs in several processes.

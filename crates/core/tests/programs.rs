@@ -157,3 +157,13 @@ fn lost_program_returns_whole_from_format_ten() {
         assert_eq!(grant(&mut world, &[other]) == 30, is_whole, "{format}");
     }
 }
+
+/// A worker would start them in one process, and could not give them back.
+#[test]
+fn worker_gets_only_its_share_of_batched_tests() {
+    let runner = Some(RunnerSpec { programs: vec![TestProgram::default()], ..Default::default() });
+    let tests = (0..90).map(|at| TaskSpec { group: 0, ..task((0, at)) }).collect();
+    let mut world = World::with_run(RunOptions { runner, ..Default::default() }, tests);
+    let sessions = ["a", "b", "c"].map(|name| worker(&mut world, name, 4_096));
+    assert_eq!(sessions.map(|session| grant(&mut world, &[session])), [30; 3]);
+}

@@ -45,7 +45,7 @@ use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::{Grant, Lease, TaskRef};
 
 use crate::State;
-use crate::limits::PLAN_GRANTS_MAX;
+use crate::limits::{BATCHED_SHARE_MIN, PLAN_GRANTS_MAX};
 pub use grant_ahead::grant_ahead;
 pub(crate) use grant_ahead::idle_slots;
 
@@ -74,7 +74,7 @@ pub fn plan_with(state: &State, credits: &BTreeMap<u64, u32>, freed: &Freed) -> 
     let labels = rooms.labels();
     let work = Work::of(state, &labels, |queues| rooms.could_take_of(queues));
     rooms.begin(&work);
-    let mut plan = Plan { work, rooms, grants: Vec::new() };
+    let mut plan = Plan { state, work, rooms, grants: Vec::new() };
     for demand in demand::due(state) {
         plan.meet(demand);
     }
@@ -89,6 +89,7 @@ pub(crate) fn is_of_whole_program(lease: &Lease) -> bool {
 }
 
 struct Plan<'a> {
+    state: &'a State,
     work: Work<'a>,
     rooms: Rooms<'a>,
     grants: Vec<Grant>,
@@ -177,6 +178,9 @@ impl<'a> Plan<'a> {
             // Otherwise smaller work would keep taking the room.
             return self.rooms.close(room);
         }
+        if self.has_its_share(room, pick) {
+            return self.rooms.close(room);
+        }
         self.grant_one(room, pick);
         let Stretch { tasks_max, us_max } = match self.work.stretch(pick.queue.0, pick.group) {
             Some(stretch) => stretch,
@@ -200,6 +204,18 @@ impl<'a> Plan<'a> {
             }
             self.grant_one(room, next);
         }
+    }
+
+    /// Returns true if the task is a test for a batch, and the session holds its share of the run. It could not give
+    /// back a batch that has begun.
+    fn has_its_share(&self, room: usize, pick: Pick) -> bool {
+        let Some(run) = self.state.run(self.work.run(pick.queue)).filter(|run| pick.group == 0 && run.has_programs())
+        else {
+            return false;
+        };
+        let ((slots, leases), all_slots) = (self.rooms.load(room), self.work.all_slots());
+        let for_each_slot = (run.ledger.pending + run.ledger.leased).div_ceil(all_slots.max(1));
+        slots < all_slots && !self.rooms.is_idle(room) && leases >= slots * for_each_slot.max(BATCHED_SHARE_MIN)
     }
 
     fn program_must_wait(&self, room: usize, pick: Pick, tests: usize) -> bool {

@@ -131,6 +131,12 @@ impl<'a> Rooms<'a> {
         self.rooms[room].session.id()
     }
 
+    /// Returns the session's slots, and its leases with those of this plan.
+    pub(super) fn load(&self, room: usize) -> (u64, u64) {
+        let SessionCapacity { session, leases_left, .. } = &self.rooms[room];
+        (session.slots().into(), (session.leases_max() - leases_left).into())
+    }
+
     pub(super) fn is_idle(&self, room: usize) -> bool {
         self.rooms[room].is_idle()
     }

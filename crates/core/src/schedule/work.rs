@@ -346,8 +346,11 @@ impl<'a> Work<'a> {
     /// Returns the limits of a stretch of this group, or of a file if the group is 0; `None` if there are no stretches.
     pub(super) fn stretch(&self, line: usize, group: u32) -> Option<Stretch> {
         let run = self.lines[line].run;
-        let slots = || self.state.sessions().map(|session| u64::from(session.slots())).sum();
-        has_stretches(run, group).then(|| Stretch::of(run, *self.all_slots.get_or_init(slots)))
+        has_stretches(run, group).then(|| Stretch::of(run, self.all_slots()))
+    }
+
+    pub(super) fn all_slots(&self) -> u64 {
+        *self.all_slots.get_or_init(|| self.state.sessions().map(|session| u64::from(session.slots())).sum())
     }
 
     /// Returns the next task without a group, if it follows this one in its file.
