@@ -4,7 +4,7 @@
     tools/bench/adapter_frameworks.py [--muster PATH] [--work DIR] [SUITE ...]
 
 A file must be red with muster if, and only if, the framework exits with an error for it alone. Exits with 1 if one differs.
-Needs Node.js, and the npm registry (the first time).
+It then times 100 green files with both, in turn. Needs Node.js, and the npm registry (the first time).
 """
 
 import json
@@ -26,6 +26,7 @@ PROLOGUE = {
 }
 FAIL = "() => { throw new Error('\\x1b[31mred & <b>') }"
 PASS = "it('works', () => {})"
+BUSY = "for (let n = 0; n < 10; n++) it(`sum ${n}`, () => { let sum = 0; for (let i = 0; i < 1e6; i++) sum += i })"
 FILES = {
     **{f"passes{number}": PASS for number in range(6)},
     "fails": f"{PASS}; it('fails', {FAIL})",
@@ -50,33 +51,52 @@ def adapter(name: str) -> str:
     return f'[adapters.js]\nlist = "ls tests/*.test.js"\nrun = {json.dumps(run)}\nparse = "junit"\n{more}\n'
 
 
-def compare(name: str, work: Path, muster: str) -> bool:
-    """Prints a row. Returns whether all files have the plain tool's result."""
-    at = work / name
+def make(name: str, at: Path, files: dict[str, str]) -> list[str]:
+    """Makes a project beside the installed packages. Returns the paths of its tests."""
     shutil.rmtree(at, ignore_errors=True)
     (at / "tests").mkdir(parents=True)
     (at / "package.json").write_text("{}")
-    (at / "node_modules").symlink_to(work / "node_modules")
+    (at / "node_modules").symlink_to(at.parent / "node_modules")
     (at / "muster.toml").write_text(adapter(name))
-    paths = {f"tests/{stem}.test.js": text for stem, text in FILES.items()}
+    paths = {f"tests/{stem}.test.js": text for stem, text in files.items()}
     for path, text in paths.items():
         (at / path).write_text(f"{PROLOGUE[name]}\n{text}\n")
-    env = common.without("JEST_", "VITEST") | {"XDG_STATE_HOME": str(work / "state"), "npm_config_offline": "true"}
-    red = {path for path in paths if common.timed(["npx", *PLAIN[name], path], at, env)[1].returncode}
-    _, done = common.timed([muster, "run", "--framework", "js", "--slots", "2", "--junit", "report.xml"], at, env)
+    return list(paths)
+
+
+def run(argv: list[str], at: Path) -> tuple[float, common.Done]:
+    env = common.without("JEST_", "VITEST") | {"XDG_STATE_HOME": str(at / ".state"), "npm_config_offline": "true"}
+    return common.timed(argv, at, env)
+
+
+def differences(name: str, at: Path, muster: list[str]) -> list[str]:
+    paths = make(name, at, FILES)
+    red = {path for path in paths if run(["npx", *PLAIN[name], path], at)[1].returncode}
+    _, done = run([*muster, "--junit", "report.xml"], at)
     ours = {test.split()[-1]: end for test, end in results.of_junit(at / "report.xml").items()}
     wrong = [path for path in paths if path not in ours or (ours[path] == "failed") != (path in red)]
-    wrong += [f"exit code {done.returncode}"] * (done.returncode != 1) + ["infra"] * (" infra" in done.stdout)
-    print(f"| {name} | {len(paths)} | {len(red)} | {', '.join(wrong) or 'same'} |", flush=True)
-    return not wrong
+    return wrong + [f"exit code {done.returncode}"] * (done.returncode != 1) + ["infra"] * (" infra" in done.stdout)
+
+
+def times(name: str, at: Path, muster: list[str]) -> list[str]:
+    """Seconds of the plain tool and of muster without history, after a run that fills the framework's cache."""
+    plain = ["npx", *PLAIN[name], *make(name, at, {f"sums{number}": BUSY for number in range(100)})]
+    ended = [run(argv, at) for argv in (plain, plain, muster)]
+    if any(done.returncode for _, done in ended):
+        sys.exit(f"the green suite in {at} has failed")
+    return [f"{seconds:.1f}" for seconds, _ in ended[1:]]
 
 
 def main() -> None:
     args = common.parse(common.parser(__doc__ or "", "adapter-frameworks"), PLAIN)
     suites.sh(["npm", "install", "--silent", "--prefix", ".", *PACKAGES], args.work)
-    print("| framework | files | red | muster's answers |\n|---|---|---|---|")
-    were_same = [compare(name, args.work, args.muster) for name in args.suites]
-    sys.exit(0 if all(were_same) else 1)
+    muster, all_same = [args.muster, "run", "--framework", "js", "--slots", "2"], True
+    print("| framework | muster's answers | plain tool | muster |\n|---|---|---|---|")
+    for name in args.suites:
+        wrong = differences(name, args.work / name, muster)
+        print(f"| {' | '.join([name, ', '.join(wrong) or 'same', *times(name, args.work / name, muster)])} |", flush=True)
+        all_same &= not wrong
+    sys.exit(0 if all_same else 1)
 
 
 if __name__ == "__main__":

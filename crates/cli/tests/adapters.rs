@@ -347,3 +347,30 @@ esac; done; ids=; cases"#;
     sandbox.write("ids", format!("./t/a.js\nb.rb\n{}\nx.D\n", absolute.display()));
     assert_eq!(only_failure(&sandbox), "x.D");
 }
+
+#[test]
+fn only_the_hanging_test_of_a_batch_times_out() {
+    let sandbox = shared("junit", "has_bad && exec sleep 1000; cases");
+    sandbox.run("run --framework x --slots 1 --timeout 2s --grace 0s").exits(1).says("39 passed + 1 timed_out\n");
+    assert_eq!(ends(&sandbox).0[&format!("x {}", sandbox.lines("bad")[0])], "timed_out");
+}
+
+/// Each test takes under half of the limit, and four of them take more than it.
+#[test]
+fn time_limit_is_not_for_the_sum_of_a_batch() {
+    let slow = "[ $# -gt 3 ] && mkdir slow 2>/dev/null && for id in 1 2 3 4; do sleep 0.6; echo ok - $1; shift; done";
+    let sandbox = shared("tap", &format!("echo 1..$#; {slow}; for id; do echo ok - $id; done; echo $ids >> ended"));
+    sandbox.run("run --framework x --slots 1 --timeout 2s").exits(0).says("40 selected = 40 passed");
+    assert!(sandbox.path("slow").exists());
+    assert_eq!(sandbox.lines("ended").join(" ").split(' ').count(), 40, "a process was stopped");
+}
+
+/// The sleep is the framework's start. Parts of a fixed share would need about 20 processes.
+#[test]
+fn slow_start_is_not_repeated_for_small_batches() {
+    let script = "echo $# >> processes; sleep 0.3; echo 1..$#; printf 'ok - %s # time=1ms\\n' $ids";
+    let sandbox = shared("tap", script);
+    sandbox.write("ids", (0..100).map(|id| id.to_string() + "\n").collect::<String>());
+    sandbox.run("run --framework x --slots 2").exits(0).says("100 selected = 100 passed");
+    assert!(sandbox.lines("processes").len() <= 12, "{:?}", sandbox.lines("processes"));
+}

@@ -386,8 +386,11 @@ impl<'a> Session<'a> {
     }
 
     fn ended(&mut self, exited: KeeperExited) {
-        self.feed(Input::Exited { token: exited.token, wall_us: exited.wall_us });
         let run = exited.task.unwrap_or_default().run;
+        if exited.process_start_us > 0 {
+            self.feed(Input::BatchEnded { run, start_us: exited.process_start_us });
+        }
+        self.feed(Input::Exited { token: exited.token, wall_us: exited.wall_us });
         if let Some(run_id) = self.learned.loaded_suite(run).filter(|_| exited.detail.is_some()) {
             self.owed_ends.note_test(run, run_id);
         }

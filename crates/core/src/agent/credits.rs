@@ -7,7 +7,7 @@ use muster_proto::v1::Lease;
 
 use super::limits::{
     AVERAGE_WEIGHT, KEEPER_PER_SLOT_MAX, KEEPER_WORK_US, QUEUE_BATCHED_PER_SLOT_MAX, QUEUE_BATCHED_UNKNOWN_PER_SLOT,
-    QUEUE_BATCHED_WORK_US, QUEUE_PER_SLOT_MAX, QUEUE_WORK_US,
+    QUEUE_BATCHED_WORK_US, QUEUE_PER_SLOT_MAX, QUEUE_WORK_PER_START, QUEUE_WORK_US,
 };
 use crate::schedule::is_of_whole_program;
 
@@ -50,6 +50,10 @@ pub(super) struct Credits {
     /// Number of leases that were requested and not yet received, as far as the worker knows.
     outstanding: u32,
     kind: Kind,
+    /// Run of the latest lease.
+    run: u64,
+    /// Time that a process for a batch of that run needs to start; 0 = unknown.
+    start_us: u64,
     /// True if suites are loaded here before their runs are opened. No other worker gets their tests.
     alone: bool,
 }
@@ -58,7 +62,17 @@ impl Credits {
     pub(super) fn new(slots: u32, leases_max: u32) -> Self {
         let leases_max = leases_max.max(slots);
         let (program_leases_max, kind) = (leases_max, Kind::Commands);
-        Self { slots, leases_max, program_leases_max, average_us: None, outstanding: 0, kind, alone: false }
+        Self {
+            slots,
+            leases_max,
+            program_leases_max,
+            average_us: None,
+            outstanding: 0,
+            kind,
+            run: 0,
+            start_us: 0,
+            alone: false,
+        }
     }
 
     pub(super) fn with_program_leases(self, most: u32) -> Self {
@@ -81,6 +95,13 @@ impl Credits {
             None => sample,
             Some(average) => (average.saturating_mul(AVERAGE_WEIGHT).saturating_add(sample)) / (AVERAGE_WEIGHT + 1),
         });
+    }
+
+    /// Notes the time that a process for a batch needs to start.
+    pub(super) fn observe_start(&mut self, run: u64, start_us: u64) {
+        if run == self.run {
+            self.start_us = start_us;
+        }
     }
 
     /// Estimates the duration of a task: `expected_us` from history, or the average if that is 0 (unknown).
@@ -110,12 +131,14 @@ impl Credits {
             Kind::Commands => (0, 1, QUEUE_WORK_US, QUEUE_PER_SLOT_MAX),
             Kind::Tests => (self.slots, 2, QUEUE_WORK_US, QUEUE_PER_SLOT_MAX),
             Kind::Batches => {
-                (self.slots, QUEUE_BATCHED_UNKNOWN_PER_SLOT, QUEUE_BATCHED_WORK_US, QUEUE_BATCHED_PER_SLOT_MAX)
+                let work_us = QUEUE_BATCHED_WORK_US.max(self.start_us.saturating_mul(QUEUE_WORK_PER_START));
+                (self.slots, QUEUE_BATCHED_UNKNOWN_PER_SLOT, work_us, QUEUE_BATCHED_PER_SLOT_MAX)
             }
             Kind::Programs => return self.slots,
             Kind::SerialPrograms => return 2,
         };
-        let each_us = work.expected_us.or(self.average_us).max(work.held_up_us);
+        // All tests of an adapter's batch begin with its process, so each seems to take as long as all.
+        let each_us = work.expected_us.or(self.average_us).max(work.held_up_us.filter(|_| self.start_us == 0));
         let queue = match each_us {
             None => self.slots.saturating_mul(unknown),
             Some(each_us) => {
@@ -140,7 +163,11 @@ impl Credits {
     /// Notes that leases were received.
     pub(super) fn received(&mut self, leases: &[Lease]) {
         self.outstanding = self.outstanding.saturating_sub(u32::try_from(leases.len()).unwrap_or(u32::MAX));
-        if !leases.is_empty() {
+        if let Some(latest) = leases.last() {
+            let run = latest.task.unwrap_or_default().run;
+            if std::mem::replace(&mut self.run, run) != run {
+                self.start_us = 0;
+            }
             self.kind = match leases {
                 leases if leases.iter().any(is_of_whole_program) => Kind::Programs,
                 leases if leases.iter().any(|lease| lease.batched) => Kind::Batches,
@@ -197,6 +224,8 @@ impl Credits {
 
 #[cfg(test)]
 mod tests {
+    use muster_proto::v1::TaskRef;
+
     use super::*;
 
     fn settled(slots: u32, leases_max: u32, wall_us: u64) -> Credits {
@@ -300,6 +329,18 @@ mod tests {
         credits.received(&[Lease { item: "p t".into(), batched: true, ..Lease::default() }]);
         assert_eq!(credits.ask(0, 0, &Waiting::default(), false), Some(2 + 40));
         assert!(credits.keeper_takes(1_000, 10_000_000, None));
+    }
+
+    #[test]
+    fn slow_start_of_batches_deepens_the_queue_of_its_run() {
+        let lease = |run| Lease { task: Some(TaskRef::at(run, 0)), batched: true, ..Lease::default() };
+        let mut credits = settled(2, 10_000, 1_000_000);
+        credits.received(&[lease(1)]);
+        credits.observe_start(1, 1_000_000);
+        assert_eq!(credits.target(&Waiting { held_up_us: Some(9_000_000), ..Waiting::default() }), 2 + 48);
+        credits.received(&[lease(2)]);
+        credits.observe_start(1, 1_000_000);
+        assert_eq!(credits.target(&Waiting::default()), 2 + 4);
     }
 
     #[test]

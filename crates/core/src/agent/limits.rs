@@ -9,6 +9,8 @@ pub const QUEUE_PER_SLOT_MAX: u32 = 64;
 /// Same as `QUEUE_WORK_US`, for tests that a runner takes many of at once. Until the end is near, a process for each
 /// batch costs more than a good balance saves.
 pub const QUEUE_BATCHED_WORK_US: u64 = 2_000_000;
+/// If their process is slow to start, the work is this many times its start: one batch that runs, and two that wait.
+pub const QUEUE_WORK_PER_START: u64 = 24;
 /// Same as `QUEUE_PER_SLOT_MAX`, for such tests.
 pub const QUEUE_BATCHED_PER_SLOT_MAX: u32 = 512;
 /// Number of such tests to request for each slot before their length is known.

@@ -54,6 +54,13 @@ pub enum Input {
         /// Duration of the setup.
         wall_us: u64,
     },
+    /// A process for a batch of this run's tests has ended.
+    BatchEnded {
+        /// Key of the run.
+        run: u64,
+        /// Time of such a process without its tests.
+        start_us: u64,
+    },
     /// The attempt has failed, and the keeper will check that before it ends.
     Doubtful {
         /// Token of its lease.
@@ -230,6 +237,7 @@ impl Agent {
             Input::KeeperReady => self.keeper_ready(),
             Input::Started { token } => self.started(now_ms, token),
             Input::SetUp { token, wall_us } => self.book.note_setup(token, wall_us),
+            Input::BatchEnded { run, start_us } => self.credits.observe_start(run, start_us),
             Input::Doubtful { token, wall_us } => self.book.doubt(token, wall_us),
             Input::Postponed { token } => self.book.postpone(token),
             Input::Exited { token, wall_us } => self.exited(token, wall_us),

@@ -63,6 +63,7 @@ impl Keeper {
         exited.suspect = result.outcome == TestOutcome::Suspect;
         exited.ends_run = !result.stop.is_empty();
         self.circumstances.look(&mut exited);
+        exited.process_start_us = self.note_process_cost(slot, &current, wall_us);
         let Some(runner) = &mut self.slots[slot].runner else { return exited };
         if runner.opening.token == current.start.token && runner.opening.group > 0 {
             runner.opening.us = wall_us;
@@ -120,16 +121,12 @@ impl Keeper {
                 self.doubt_death(current.start)?;
                 continue;
             }
-            let innocent = if alone { None } else { innocent(process, &current) };
+            let innocent = if alone { None } else { innocent(process, &current, self.is_batched(&current.start)) };
             let is_libtest = self.program(&current.start).is_some_and(|program| program.dialect == "libtest");
             let mut exited = crashed(process, &runner, current, is_libtest);
             if let Some(suspect) = innocent {
                 exited.set_reported(Outcome::Preempted);
-                exited.suspect = suspect;
-                exited.message = match process.cause() {
-                    StopCause::Timeout => OTHER_TIMED_OUT.to_owned(),
-                    _ => format!("it was running with other tests when their process ended ({how})"),
-                };
+                (exited.suspect, exited.message) = (suspect, why_preempted(process, suspect));
             }
             self.circumstances.look(&mut exited);
             self.ended.push(exited);
@@ -256,13 +253,22 @@ fn how_it_ended(process: &Attempt) -> String {
 
 /// Checks if a test may be innocent of the end of a process that it shared with other tests. `Some(true)`: the culprit
 /// is unknown. `None`: this test is the culprit, or all tests are treated alike.
-fn innocent(process: &Attempt, current: &Current) -> Option<bool> {
+fn innocent(process: &Attempt, current: &Current, is_batched: bool) -> Option<bool> {
     let over_ms = process.timed_out_ms().unwrap_or_else(|| process.root_ended_us() / 1_000);
     match process.cause() {
+        StopCause::Timeout if is_batched => Some(true),
         StopCause::Timeout => current.until_ms.is_none_or(|until_ms| until_ms > over_ms).then_some(false),
         StopCause::Revoked => (!current.revoked).then_some(false),
         StopCause::Unspecified | StopCause::OutputLimit => Some(true),
         StopCause::Fenced | StopCause::SpawnFailed | StopCause::NotStarted => None,
+    }
+}
+
+fn why_preempted(process: &Attempt, is_suspect: bool) -> String {
+    match process.cause() {
+        StopCause::Timeout if is_suspect => "it was running with other tests when their time was up".to_owned(),
+        StopCause::Timeout => OTHER_TIMED_OUT.to_owned(),
+        _ => format!("it was running with other tests when their process ended ({})", how_it_ended(process)),
     }
 }
 

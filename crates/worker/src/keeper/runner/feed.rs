@@ -17,8 +17,9 @@ use super::super::state::{Keeper, Now};
 use super::doubt::company_of;
 use super::interrupted::take_to_repeat;
 use super::parts::in_parts;
-use super::pick::{Asking, PARTS_PER_SLOT, pick, program_of, share, tests_per_process_max};
+use super::pick::{Asking, Division, pick, program_of, share, tests_per_process_max};
 use super::process::{CanWait, Origin, Runner, Stage, Stay};
+use super::process_cost::Ended;
 use super::templates::{Role, printed_to, text_of};
 use super::waiting::{index_of, run_of};
 use crate::limits::{
@@ -139,11 +140,12 @@ impl Keeper {
         let alone = self.queue[at].gpus > 0 || self.is_suite(run_of(&self.queue[at]));
         let takes = self.slots[slot].runner.as_ref().filter(|_| !alone).map_or(1, |runner| runner.takes as usize);
         let takes = self.program(&self.queue[at]).map_or(takes, |program| takes.min(tests_per_process_max(program)));
-        let (parts, bytes_max) = match together {
-            true => (1, RUNNER_TOGETHER_ITEM_BYTES_MAX),
-            false => (PARTS_PER_SLOT * self.slots.len().max(1) as u64, RUNNER_BATCH_ITEM_BYTES_MAX),
+        let cost = self.runners.process_costs.of(run_of(&self.queue[at]));
+        let (division, bytes_max) = match together {
+            true => (Division::Whole, RUNNER_TOGETHER_ITEM_BYTES_MAX),
+            false => (Division::Among { slots: self.slots.len().max(1) as u64, cost }, RUNNER_BATCH_ITEM_BYTES_MAX),
         };
-        let chosen = if takes == 1 { vec![at] } else { share(&self.queue, at, takes, parts, bytes_max) };
+        let chosen = if takes == 1 { vec![at] } else { share(&self.queue, at, takes, division, bytes_max) };
         let taken = chosen.iter().rev().filter_map(|at| self.queue.remove(*at));
         let mut batch: Vec<Start> = taken.collect();
         batch.reverse();
@@ -210,7 +212,7 @@ impl Keeper {
         let told = parts.into_iter().all(|part| hub.tell(runner.id, &KeeperMessage::Run(part)));
         (runner.wants, runner.group) = (false, group);
         runner.told_drained = false;
-        runner.stay = Stay::default();
+        (runner.stay, runner.ended) = (Stay::default(), Ended::default());
         if whole {
             runner.claims.insert(group);
         }

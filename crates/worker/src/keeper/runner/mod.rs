@@ -4,6 +4,7 @@
 //! without a slot. Both are stopped, fenced, killed and cleaned up like any other. Only the handling of their ends
 //! differs: [`ends`].
 
+mod adapter_batches;
 mod amounts;
 mod backlog;
 mod catch_up;
@@ -34,6 +35,7 @@ mod order;
 mod parts;
 mod pick;
 mod process;
+mod process_cost;
 mod recall;
 mod second_load;
 mod spare;
@@ -85,6 +87,7 @@ pub(super) struct Runners {
     with_locks: BTreeSet<u64>,
     checked: doubt::Checked,
     suspects: Suspects,
+    process_costs: process_cost::ProcessCosts,
     killed: killed::Killed,
     moved_groups: moved_groups::MovedGroups,
     crashes: crashes::Crashes,
@@ -140,6 +143,7 @@ impl Runners {
         self.last_failures.remove(&run);
         self.with_locks.remove(&run);
         self.suspects.forget(run);
+        self.process_costs.forget(run);
         self.killed.forget(run);
         self.moved_groups.forget(run);
         self.crashes.forget(run);

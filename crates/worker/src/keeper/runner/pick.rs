@@ -8,7 +8,8 @@ use muster_proto::limits::WHOLE_GROUP_MIN;
 use muster_proto::v1::{Start, TestProgram};
 
 use super::super::needs::Needs;
-use crate::limits::RUNNER_BATCH_US_MIN;
+use super::process_cost::Cost;
+use crate::limits::{BATCH_WORK_PER_START, LAST_BATCH_WORK_PER_START, RUNNER_BATCH_US_MIN};
 
 /// A runner that asks for tests.
 pub(super) struct Asking<'a> {
@@ -46,21 +47,57 @@ pub(super) fn pick(queue: &VecDeque<Start>, asking: &Asking<'_>) -> Option<usize
 
 /// Number of parts per slot into which the waiting work is divided. A batch is one part. So batches get smaller towards
 /// the end, and all slots finish at about the same time.
-pub(super) const PARTS_PER_SLOT: u64 = 2;
+const PARTS_PER_SLOT: u64 = 2;
+
+/// How the waiting work of a run is divided into batches.
+#[derive(Clone, Copy)]
+pub(super) enum Division {
+    /// The tests must share one process.
+    Whole,
+    /// Among this number of slots, with processes of this cost.
+    Among { slots: u64, cost: Cost },
+}
+
+impl Division {
+    /// Returns the most work for one batch. `is_measured` is false if no waiting test has a history.
+    fn part_us(self, waiting_us: u64, is_measured: bool) -> u64 {
+        let Self::Among { slots, cost } = self else { return u64::MAX };
+        let least_us = if is_measured { RUNNER_BATCH_US_MIN } else { 0 };
+        let worth_a_start_us = cost.start_us.saturating_mul(BATCH_WORK_PER_START).min(waiting_us.div_ceil(slots));
+        // Unless their loading is known, tests may be far longer than they seem, and must be left for other slots too.
+        let mut last_us = cost.loading_us.map_or(0, |_| cost.start_us.saturating_mul(LAST_BATCH_WORK_PER_START));
+        if !is_measured {
+            // The slow tests may all be still to come.
+            last_us = last_us.min(waiting_us.div_ceil(slots).saturating_mul(2));
+        }
+        waiting_us.div_ceil(PARTS_PER_SLOT * slots).max(least_us).max(worth_a_start_us).max(last_us)
+    }
+}
 
 /// Returns the positions of a batch: the test at `first`, and later tests of the same program. The batch is at most one
-/// of `parts` parts of the run's waiting work, but parts are not made shorter than [`RUNNER_BATCH_US_MIN`]. The names
-/// of its tests have at most `bytes_max` bytes together. Tests of unknown length count as average.
-pub(super) fn share(queue: &VecDeque<Start>, first: usize, takes: usize, parts: u64, bytes_max: usize) -> Vec<usize> {
+/// part of the run's waiting work. The names of its tests have at most `bytes_max` bytes together. Tests of unknown
+/// length count as average.
+pub(super) fn share(
+    queue: &VecDeque<Start>,
+    first: usize,
+    takes: usize,
+    division: Division,
+    bytes_max: usize,
+) -> Vec<usize> {
     let Some(head) = queue.get(first) else { return Vec::new() };
     let run = head.task.unwrap_or_default().run;
     let waiting = || queue.iter().filter(move |start| start.task.unwrap_or_default().run == run && is_shared(start));
     let known = waiting().filter(|start| start.expected_us > 0);
     let (count, sum_us) = known.fold((0u64, 0u64), |(count, sum), start| (count + 1, sum + start.expected_us));
-    let average_us = sum_us.checked_div(count).unwrap_or(1).max(1);
-    let length_us = |start: &Start| if start.expected_us > 0 { start.expected_us } else { average_us };
-    let least_us = if count > 0 { RUNNER_BATCH_US_MIN } else { 0 };
-    let part_us = waiting().map(length_us).sum::<u64>().div_ceil(parts.max(1)).max(least_us);
+    let cost = if let Division::Among { cost, .. } = division { cost } else { Cost::default() };
+    let average_us = sum_us.checked_div(count).unwrap_or(cost.test_us).max(1);
+    let own_us = |start: &Start| if start.expected_us > 0 { start.expected_us } else { average_us };
+    let length_us = |start: &Start| own_us(start) + cost.loading_us.unwrap_or(0);
+    let mut part_us = division.part_us(waiting().map(length_us).sum(), count > 0);
+    if cost.start_us > 0 && head.timeout_ms > 0 {
+        // A batch that reports nothing within the time limit is stopped, and its tests run alone.
+        part_us = part_us.min(head.timeout_ms.saturating_mul(1_000).saturating_sub(cost.start_us) / 2);
+    }
     let belongs = |start: &Start| {
         let same = (start.task.unwrap_or_default().run, start.group) == (run, head.group);
         same && is_shared(start) && program_of(start) == program_of(head) && Needs::of(start) == Needs::of(head)
@@ -82,8 +119,12 @@ pub(super) fn share(queue: &VecDeque<Start>, first: usize, takes: usize, parts: 
 /// Returns the limit for a batch of this program. A runner gives nothing back, so the tests for its next process could
 /// neither move to a free slot nor be cancelled.
 pub(super) fn tests_per_process_max(program: &TestProgram) -> usize {
-    let of_adapter = || Dialect::read(&program.dialect).and_then(|dialect| dialect.batch);
-    if program.alone { 1 } else { of_adapter().unwrap_or(usize::MAX) }
+    if program.alone { 1 } else { adapter_batch(program).unwrap_or(usize::MAX) }
+}
+
+/// Returns the `batch` of an adapter whose command takes several tests.
+pub(super) fn adapter_batch(program: &TestProgram) -> Option<usize> {
+    Dialect::read(&program.dialect).and_then(|dialect| dialect.batch)
 }
 
 /// Returns the name of the test's program; empty if the run has no programs.
@@ -104,7 +145,8 @@ mod tests {
     use crate::limits::RUNNER_BATCH_ITEM_BYTES_MAX;
 
     fn share(queue: &VecDeque<Start>, first: usize, takes: usize, parts: u64) -> Vec<usize> {
-        super::share(queue, first, takes, parts, RUNNER_BATCH_ITEM_BYTES_MAX)
+        let among = Division::Among { slots: parts / PARTS_PER_SLOT, cost: Cost::default() };
+        super::share(queue, first, takes, if parts == 1 { Division::Whole } else { among }, RUNNER_BATCH_ITEM_BYTES_MAX)
     }
 
     /// One slot and no GPU.
@@ -198,6 +240,38 @@ mod tests {
         assert_eq!(share(&of_programs(&[("a", 500); 30]), 0, 100, 4).len(), 30);
         assert_eq!(share(&of_programs(&[("a", 500), ("a", 0), ("b", 0)]), 0, 100, 4), [0, 1]);
         assert_eq!(share(&of_programs(&[("a", 0); 30]), 0, 100, 4).len(), 8, "of these nothing is known");
+    }
+
+    #[test]
+    fn slow_start_makes_batches_larger() {
+        let size = |waiting: usize, loading_us: Option<u64>, test_us: u64| {
+            let division = Division::Among { slots: 2, cost: Cost { start_us: 1_000_000, loading_us, test_us } };
+            super::share(&of_programs(&vec![("a", 0); waiting]), 0, 100, division, RUNNER_BATCH_ITEM_BYTES_MAX).len()
+        };
+        assert_eq!(size(100, Some(150_000), 50_000), 40, "eight times the start");
+        assert_eq!(size(40, Some(150_000), 50_000), 20, "the share of a slot");
+        assert_eq!(size(10, Some(150_000), 50_000), 10, "the rest is not worth a start");
+        assert_eq!(size(10, None, 50_000), 5, "they may be slow to load");
+        assert_eq!(size(8, Some(0), 60_000_000), 2, "long tests are divided as ever");
+    }
+
+    #[test]
+    fn unknown_tests_are_left_for_many_slots() {
+        let cost = Cost { start_us: 1_000_000, loading_us: Some(0), test_us: 1_000 };
+        let size = |expected_us| {
+            let (waiting, division) = (of_programs(&[("a", expected_us); 80]), Division::Among { slots: 8, cost });
+            super::share(&waiting, 0, 100, division, RUNNER_BATCH_ITEM_BYTES_MAX).len()
+        };
+        assert_eq!([size(0), size(1_000)], [20, 80]);
+    }
+
+    #[test]
+    fn batch_keeps_within_the_time_limit() {
+        let cost = Cost { start_us: 1_000_000, loading_us: Some(0), test_us: 100_000 };
+        let mut waiting = of_programs(&[("a", 0); 100]);
+        waiting[0].timeout_ms = 3_000;
+        let division = Division::Among { slots: 1, cost };
+        assert_eq!(super::share(&waiting, 0, 100, division, RUNNER_BATCH_ITEM_BYTES_MAX).len(), 10);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use muster_proto::v1::Start;
 use super::super::attempt::Attempt;
 use super::super::spawn::Context;
 use super::order::CatchUp;
+use super::process_cost::Ended;
 use crate::limits::GROUP_WAIT_MS_MAX;
 use crate::system::clock;
 use crate::system::deadlock::Blocked;
@@ -179,6 +180,8 @@ pub(crate) struct Runner {
     /// Position of that test in the listing.
     pub(super) at: Option<u64>,
     pub(super) opening: Opening,
+    /// Tests of its latest batch that have ended.
+    pub(super) ended: Ended,
     pub(super) catch_up: CatchUp,
     pub(super) can_wait: CanWait,
     /// Time when the runner was made, on the monotonic clock.

@@ -296,6 +296,8 @@ impl Keeper {
             self.runner_is_confused(slot_number, now, &what);
             return Ok(());
         };
+        self.renew_time_limits(slot_number, &current.start, now);
+        let slot = &mut self.slots[slot_number];
         if let (Some(runner), Some(process)) = (&slot.runner, &mut slot.attempt) {
             limit(runner, process, now);
         }
