@@ -374,3 +374,17 @@ fn slow_start_is_not_repeated_for_small_batches() {
     sandbox.run("run --framework x --slots 2").exits(0).says("100 selected = 100 passed");
     assert!(sandbox.lines("processes").len() <= 12, "{:?}", sandbox.lines("processes"));
 }
+
+#[test]
+fn suspect_shows_the_output_that_explains_its_failure() {
+    for (fails, shown, hidden) in [("has_bad", "alone", "shared"), ("has_bad && [ $# -gt 1 ]", "shared", "alone")] {
+        let says = "[ $# = 1 ] && echo failed alone || echo failed shared";
+        let sandbox = shared("junit", &format!("cases; if {fails}; then {says}; exit 1; fi"));
+        let failed = only_failure(&sandbox);
+        let output = &ends(&sandbox).1[&format!("x {failed}")];
+        assert!(
+            output.contains(&format!("failed {shown}")) && !output.contains(&format!("failed {hidden}")),
+            "{output}"
+        );
+    }
+}

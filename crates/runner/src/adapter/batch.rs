@@ -28,6 +28,7 @@ use crate::stream::{Step, Stream};
 const NOT_STARTED: [i32; 2] = [126, 127];
 /// Exit codes of a shell whose command got SIGKILL or SIGTERM.
 const KILLED: [i32; 2] = [137, 143];
+const SHARED_OUTPUT: &[u8] = b"[this is from a process that the test has shared with others]\n";
 
 /// A process and its tests.
 struct BatchProcess<'a> {
@@ -46,6 +47,8 @@ struct BatchProcess<'a> {
     problem: Option<String>,
     /// Failure that was reported too late or for no requested test. It must not be lost.
     fault: Option<String>,
+    /// What a suspect's earlier process has printed. It is of interest only if the suspect passes now.
+    shared_output: Vec<u8>,
     alone: bool,
     since: Instant,
 }
@@ -72,6 +75,7 @@ pub(super) fn execute(runner: &mut Runner, program: &Program, dialect: &Dialect,
         skipped_all: None,
         problem: None,
         fault: None,
+        shared_output: items.first().filter(|_| alone).map(output::take).transpose()?.unwrap_or_default(),
         alone,
         since: Instant::now(),
     };
@@ -242,21 +246,20 @@ impl BatchProcess<'_> {
 
     /// Reports all remaining results after the process has ended.
     fn over(mut self, runner: &mut Runner, end: End, from: u64) -> io::Result<()> {
-        let held = self.held.take();
-        if let Some((item, result)) = held {
-            let result = self.last(&item, result, end);
+        if let Some((item, reported)) = self.held.take() {
+            let mut result = self.last(&item, reported.clone(), end);
+            if result.outcome != reported.outcome {
+                add_printed(runner, &item, &mut result, from)?;
+            } else if result.outcome != Outcome::Failed {
+                // The test still fails if no other suspect does.
+                result.output_lost |= !output::add(&item, &self.shared_output);
+                output::measure(&item, &mut result);
+            }
             return runner.ended(result);
         }
-        let waiting = std::mem::take(&mut self.waiting);
-        for item in waiting.into_values() {
+        for item in std::mem::take(&mut self.waiting).into_values() {
             let mut result = self.missing(&item, end);
-            // Output that belongs to no test may contain the reason.
-            let until = runner.printed.bytes()?;
-            let from = from.max(until.saturating_sub(BATCH_TAIL_BYTES_MAX));
-            let copied =
-                until == from || runner.printed.part(from, until).is_ok_and(|part| output::add_from(&item, part));
-            output::measure(&item, &mut result);
-            result.output_lost = !copied;
+            add_printed(runner, &item, &mut result, from)?;
             runner.ended(result)?;
         }
         Ok(())
@@ -326,4 +329,18 @@ impl BatchProcess<'_> {
         }
         message
     }
+}
+
+/// Adds the end of the output that belongs to no test, because it may contain the reason. The process began at `from`.
+fn add_printed(runner: &mut Runner, item: &Item, result: &mut TestResult, from: u64) -> io::Result<()> {
+    let until = runner.printed.bytes()?;
+    let from = from.max(until.saturating_sub(BATCH_TAIL_BYTES_MAX));
+    if until > from {
+        let heading = if result.outcome == Outcome::Suspect { SHARED_OUTPUT } else { b"" };
+        let copied = output::add(item, heading)
+            && runner.printed.part(from, until).is_ok_and(|part| output::add_from(item, part));
+        result.output_lost |= !copied;
+    }
+    output::measure(item, result);
+    Ok(())
 }

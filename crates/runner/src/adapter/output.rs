@@ -23,6 +23,14 @@ pub(super) fn add_from(item: &Item, mut from: impl Read) -> bool {
     open(item).and_then(|mut output| io::copy(&mut from, &mut output)).is_ok()
 }
 
+/// Removes the file, and returns what it had.
+pub(super) fn take(item: &Item) -> io::Result<Vec<u8>> {
+    match fs::read(&item.output) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.and_then(|bytes| fs::remove_file(&item.output).map(|()| bytes)),
+    }
+}
+
 /// Sets the size of the output in a result. Removes the file if it is empty.
 pub(super) fn measure(item: &Item, result: &mut TestResult) {
     result.output_bytes = fs::metadata(&item.output).map_or(0, |metadata| metadata.len());
