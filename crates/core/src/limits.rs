@@ -34,7 +34,7 @@ pub const WORKERS_DRAINED_MAX: usize = 10_000;
 pub const RESERVED_NAMES_MAX: usize = 10_000;
 /// Leases that one session may ask for.
 pub const SESSION_LEASES_MAX: u32 = 4_096;
-/// Leases for each slot that a session may hold of batched tests, however small its share of the run is.
+/// Lower limit for a session's share of batched tests, in leases for each slot.
 pub const BATCHED_SHARE_MIN: u64 = 2;
 /// With fewer leases of a suite's whole group, a session gets more of them first. It asks again before so many have ended.
 pub const GROUP_LEASES_LOW: u32 = SESSION_LEASES_MAX / 2;

@@ -222,9 +222,9 @@ pub(crate) const RUNNER_PART_ITEMS_MAX: usize = 4_096;
 /// A batch whose tests are known to take less time than this is not divided, because more starts would cost more than
 /// they save.
 pub(crate) const RUNNER_BATCH_US_MIN: u64 = 20_000;
-/// A batch of an adapter has this many times the work that the start of its process takes, if each slot can have as much.
+/// Work of an adapter's batch, as a multiple of the start time of its process. It is at most one slot's share.
 pub(crate) const BATCH_WORK_PER_START: u64 = 8;
-/// The same for the last batches, even if other slots are then idle.
+/// Lower limit for that multiple at the end of a run, even if other slots are then idle.
 pub(crate) const LAST_BATCH_WORK_PER_START: u64 = 2;
 
 /// Default size of the workspace files that a worker keeps for later workspaces.

@@ -9,7 +9,7 @@ pub const QUEUE_PER_SLOT_MAX: u32 = 64;
 /// Same as `QUEUE_WORK_US`, for tests that a runner takes many of at once. Until the end is near, a process for each
 /// batch costs more than a good balance saves.
 pub const QUEUE_BATCHED_WORK_US: u64 = 2_000_000;
-/// If their process is slow to start, the work is this many times its start: one batch that runs, and two that wait.
+/// Work to hold for each slot, as a multiple of the start time of a batch's process. It is enough for three batches.
 pub const QUEUE_WORK_PER_START: u64 = 24;
 /// Same as `QUEUE_PER_SLOT_MAX`, for such tests.
 pub const QUEUE_BATCHED_PER_SLOT_MAX: u32 = 512;

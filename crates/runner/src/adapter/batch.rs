@@ -47,7 +47,7 @@ struct BatchProcess<'a> {
     problem: Option<String>,
     /// Failure that was reported too late or for no requested test. It must not be lost.
     fault: Option<String>,
-    /// What a suspect's earlier process has printed. It is of interest only if the suspect passes now.
+    /// Output of the batch in which this test became a suspect. It is dropped if the test fails alone.
     shared_output: Vec<u8>,
     alone: bool,
     since: Instant,
@@ -251,7 +251,7 @@ impl BatchProcess<'_> {
             if result.outcome != reported.outcome {
                 add_printed(runner, &item, &mut result, from)?;
             } else if result.outcome != Outcome::Failed {
-                // The test still fails if no other suspect does.
+                // If all suspects pass, the keeper fails the last one, and this output explains why.
                 result.output_lost |= !output::add(&item, &self.shared_output);
                 output::measure(&item, &mut result);
             }

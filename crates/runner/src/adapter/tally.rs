@@ -105,7 +105,7 @@ impl Tally {
     }
 }
 
-/// Returns the id of a case without a class that only repeats its name, as in Jest, or that of its test, as in Vitest.
+/// Removes the class from a case's id if it only repeats the case's name (Jest) or the test's id (Vitest).
 fn short_name<'a>(id: &'a str, item: &Item) -> &'a str {
     match id.split_once("::") {
         Some((class, name)) if class == name || class == item.name() => name.trim(),

@@ -4,7 +4,7 @@ use super::diagnosis::Diagnosis;
 use super::grammar::{Line, Point};
 use crate::parse::text::one_line;
 
-/// What is known of the subtests of one point.
+/// Reader for the subtests of one test point.
 #[derive(Default)]
 pub(super) struct Subtests {
     last: Option<Subtest>,

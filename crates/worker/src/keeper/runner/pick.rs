@@ -64,7 +64,7 @@ impl Division {
         let Self::Among { slots, cost } = self else { return u64::MAX };
         let least_us = if is_measured { RUNNER_BATCH_US_MIN } else { 0 };
         let worth_a_start_us = cost.start_us.saturating_mul(BATCH_WORK_PER_START).min(waiting_us.div_ceil(slots));
-        // Unless their loading is known, tests may be far longer than they seem, and must be left for other slots too.
+        // While the loading time is unknown, tests may take far longer than reported, so this lower limit is off.
         let mut last_us = cost.loading_us.map_or(0, |_| cost.start_us.saturating_mul(LAST_BATCH_WORK_PER_START));
         if !is_measured {
             // The slow tests may all be still to come.
