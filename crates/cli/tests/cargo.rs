@@ -2,6 +2,7 @@
 
 mod compile_ahead;
 mod doc_tests;
+mod inner_harness;
 mod large;
 mod mimic;
 mod output;

@@ -25,6 +25,13 @@ pub fn listed_test(line: &str) -> Option<&str> {
     [": test", ": benchmark", ": bench"].iter().find_map(|kind| line.strip_suffix(kind))
 }
 
+/// Returns the number in `running 3 tests`, the line with which the harness begins.
+pub fn announced_tests(line: &[u8]) -> Option<usize> {
+    let rest = without_newline(line).strip_prefix(b"running ")?;
+    let number = rest.strip_suffix(b" tests").or_else(|| rest.strip_suffix(b" test"))?;
+    str::from_utf8(number).ok()?.parse().ok()
+}
+
 /// Returns the failed tests in the output of `rustdoc --test`. It has a list of them for each harness that it ran.
 pub fn doc_failure(printed: &[u8]) -> Option<DocFailure> {
     let (mut failed, mut list) = (Vec::new(), None);

@@ -159,7 +159,7 @@ fn result(item: &Item, end: End, judged: Judged) -> TestResult {
     let summary = summaries.find(|summary| !summary.contains(NONE_HAS_RUN)).unwrap_or(last);
     let outcome = match (judged, end.code) {
         (_, None) => Outcome::Crashed,
-        (_, Some(_)) if summary.contains(" 1 ignored") => Outcome::Skipped,
+        (_, Some(0)) if summary.contains(" 1 ignored") => Outcome::Skipped,
         (Judged::ByExitCode, Some(0)) if summary.contains(NONE_HAS_RUN) => {
             return not_here(item, "its program has no such test: was it rebuilt, or do its names change?");
         }

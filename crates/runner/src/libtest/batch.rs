@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use muster_frameworks::parse::libtest_text::{behind_mark, past_capture};
+use muster_frameworks::parse::libtest_text::{announced_tests, behind_mark, past_capture};
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 use rustix::event::{PollFd, PollFlags, poll};
 
@@ -194,7 +194,10 @@ impl<'a> BatchProcess<'a> {
             return Ok(Over::Stopped);
         }
         let program = &self.call.program.argv[0];
-        let has_summary = matches!(end.code, Some(0 | EXIT_FAILED)) && holds(&tail, "test result: ");
+        // A test may print a summary too, and then end the process.
+        let has_summary = matches!(end.code, Some(0 | EXIT_FAILED))
+            && holds(&tail, "test result: ")
+            && (self.waiting.is_empty() || self.lacks_tests(runner, &tail, from..until)?);
         if has_summary {
             // The harness has run all requested tests, so the program does not contain the remaining ones.
             for (name, item) in std::mem::take(self.waiting) {
@@ -216,6 +219,14 @@ impl<'a> BatchProcess<'a> {
             self.waiting.extend(runner.program_died()?.into_iter().map(|item| (item.name().to_owned(), item)));
         }
         Ok(Over::Whole)
+    }
+
+    /// Returns true if the harness has announced fewer tests than it was asked for.
+    fn lacks_tests(&self, runner: &Runner, tail: &[u8], printed: Range<u64>) -> io::Result<bool> {
+        let mut head = Vec::new();
+        runner.printed.part(printed.start, printed.end)?.take(TAIL_BYTES_MAX).read_to_end(&mut head)?;
+        let mut lines = if self.alone { tail } else { &head }.split(|byte| *byte == b'\n');
+        Ok(lines.find_map(announced_tests).is_some_and(|announced| announced < self.names.len()))
     }
 
     /// Returns the end of the process's output.
@@ -242,10 +253,13 @@ impl<'a> BatchProcess<'a> {
         Ok(())
     }
 
-    /// Returns the test that crashed the process, and where its own output begins in `tail`. This is the last test that
-    /// the harness announced, or else the first one that has not ended.
+    /// Returns the test that crashed the process, and where its own output begins in `tail`. This is the first test that
+    /// has not ended, unless the harness has announced only others, as with `--shuffle`.
     fn in_flight(&mut self, tail: &[u8]) -> Option<(Item, Option<usize>)> {
-        let named = self.waiting.keys().filter_map(|name| Some((behind_mark(tail, name)?, name.clone()))).max();
+        let marked = |name: &String| Some((behind_mark(tail, name)?, name.clone()));
+        // A later mark may come from a child that the test has started.
+        let named =
+            self.waiting.keys().next().and_then(marked).or_else(|| self.waiting.keys().filter_map(marked).max());
         let (behind, name) = match named {
             Some((behind, name)) => (Some(behind), name),
             None => (None, self.waiting.keys().next()?.clone()),

@@ -21,6 +21,7 @@ mod results;
 mod sections;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 use std::collections::BTreeSet;
 use std::io;

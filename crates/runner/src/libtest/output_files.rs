@@ -85,7 +85,7 @@ impl<'a> OutputFiles<'a> {
 }
 
 /// Returns the start of a line that ends as the harness ends a test.
-fn before_verdict(line: &[u8]) -> Option<&[u8]> {
+pub(super) fn before_verdict(line: &[u8]) -> Option<&[u8]> {
     let line = line.strip_suffix(b"\n")?;
     // `--report-time` adds ` <0.001s>`.
     let time_at = line.ends_with(b"s>").then(|| line.windows(2).rposition(|pair| pair == b" <")).flatten();

@@ -8,6 +8,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use super::output_files::OutputFiles;
+use super::turns::{Turn, Turns};
 use crate::limits::{LINE_BYTES_MAX, READ_BYTES};
 
 const FAILURES: &[u8] = b"failures:";
@@ -65,6 +66,7 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
     let (mut lines, mut files) = (Lines::new(from)?, OutputFiles::new(failed.iter().chain(passed).copied()));
     let passed: BTreeSet<&str> = passed.iter().map(|(name, _)| *name).collect();
     let (mut part, mut found, mut has_failures, mut has_successes) = (Part::Nobody, 0, false, false);
+    let mut turns = Turns::new(all);
     loop {
         found += failed[found..].iter().take_while(|(name, _)| silent.contains(name)).count();
         let Some(line) = lines.next()? else { return files.close().map(|()| found) };
@@ -83,15 +85,14 @@ pub(super) fn split(from: impl Read, wanted: Wanted<'_>) -> io::Result<usize> {
         }
         let ends_sections = |heading| line.is(heading) && line.opens_list_of(&files);
         match part {
-            Part::Raw(_) if line.follows_tests() && files.may_be_over() => part = Part::Nobody,
-            Part::Nobody | Part::Raw(_) => {
-                if let Some((name, behind)) = in_turn.then(|| begun(line.bytes, all, &files)).flatten() {
-                    (part, rest) = (name.map_or(Part::Nobody, Part::Raw), behind);
-                }
-            }
+            Part::Nobody | Part::Raw(_) if in_turn => match turns.read(line.bytes) {
+                Turn::Begins(name, behind) => (part, rest) = (files.name(name).map_or(Part::Nobody, Part::Raw), behind),
+                Turn::Other if line.follows_tests() && files.may_be_over() => part = Part::Nobody,
+                Turn::Inner | Turn::Other => {}
+            },
             Part::Shown(_) if ends_sections(SUCCESSES) => part = Part::Nobody,
             Part::Captured(_) if next_failed.is_none() && ends_sections(FAILURES) => part = Part::Nobody,
-            Part::Shown(_) | Part::Captured(_) => {}
+            Part::Nobody | Part::Raw(_) | Part::Shown(_) | Part::Captured(_) => {}
         }
         match part {
             Part::Raw(name) => files.add_raw(name, rest)?,
@@ -108,31 +109,17 @@ pub(super) fn split_uncaptured<'a>(
     tests: &[(&'a str, &'a Path)],
 ) -> io::Result<()> {
     let (mut lines, mut files) = (Lines::new(from)?, OutputFiles::new(tests.iter().copied()));
-    let mut running = None;
+    let (mut turns, mut running) = (Turns::new(all), None);
     while let Some(line) = lines.next()? {
         let mut rest = line.bytes;
-        if let Some(begins) = begun(line.bytes, all, &files) {
-            (running, rest) = begins;
-        } else if line.follows_tests() && files.may_be_over() {
-            running = None;
+        match turns.read(line.bytes) {
+            Turn::Begins(name, behind) => (running, rest) = (files.name(name), behind),
+            Turn::Other if line.follows_tests() && files.may_be_over() => running = None,
+            Turn::Inner | Turn::Other => {}
         }
         running.map_or(Ok(()), |name| files.add_raw(name, rest))?;
     }
     files.close()
-}
-
-/// Parses `test NAME ... ` for one of `all` tests. Returns the name if the test has a file, and the text after it. Other
-/// names come from a test, such as one with trybuild.
-fn begun<'a, 'b>(
-    line: &'b [u8],
-    all: &BTreeSet<String>,
-    files: &OutputFiles<'a>,
-) -> Option<(Option<&'a str>, &'b [u8])> {
-    let line = line.strip_prefix(b"test ")?;
-    let at = line.windows(5).position(|window| window == b" ... ")?;
-    let said = line[..at].strip_suffix(b" - should panic").unwrap_or(&line[..at]);
-    let name = all.get(str::from_utf8(said).ok()?)?;
-    Some((files.name(name), &line[at + 5..]))
 }
 
 /// Reads lines, and looks one ahead. A line above the size limit comes in parts.

@@ -97,8 +97,15 @@ fn without_log_each_test_runs_alone() {
 }
 
 #[test]
+fn ignored_test_of_a_child_does_not_hide_a_crash() {
+    let script = "[ -z \"$log\" ] || { echo \"error: Unrecognized option: 'logfile'\"; exit 104; }
+        echo 'test result: ok. 0 passed; 0 failed; 1 ignored;'; exit 3";
+    assert_eq!(told_of(script, &["a"]).said, ["start 1", "result 1 crashed"]);
+}
+
+#[test]
 fn missing_test_is_reported_as_env() {
-    let told = told_of("entry ok a; echo 'test result: ok. 1 passed'", &["a", "b"]);
+    let told = told_of("echo 'running 1 test'; entry ok a; echo 'test result: ok. 1 passed'", &["a", "b"]);
     assert_eq!(told.said[..2], ["start 1", "result 1 passed"]);
     assert!(told.said[3].starts_with("result 2 env") && told.said[3].contains("has no test b"), "{:?}", told.said);
 }
