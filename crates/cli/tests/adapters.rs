@@ -388,3 +388,21 @@ fn suspect_shows_the_output_that_explains_its_failure() {
         );
     }
 }
+
+#[test]
+fn hang_that_needs_company_fails_the_run() {
+    for (parse, reports) in [("junit", "cases"), ("tap", "echo 1..$#; printf 'ok - %s\\n' $ids")] {
+        let sandbox = shared(parse, &format!("[ $# -gt 1 ] && has_bad && exec sleep 1000; {reports}"));
+        let done = sandbox.run("run --framework x --slots 1 --timeout 4s --grace 0s").exits(1);
+        done.says("39 passed + 1 failed\n").says("exceeded the time limit while it ran beside other tests");
+    }
+}
+
+/// A results file shows no progress, so the process is stopped.
+#[test]
+fn slow_batch_is_not_taken_for_a_hang() {
+    let slow = "[ $# -gt 1 ] && has_bad && echo $1 $2 > slow; for id; do grep -qsw $id slow && sleep 1.2; done";
+    let sandbox = shared("junit", &format!("{slow}; cases"));
+    sandbox.run("run --framework x --slots 1 --timeout 2s --grace 0s").exits(0).says("40 selected = 40 passed");
+    assert!(sandbox.path("slow").exists());
+}

@@ -1,11 +1,12 @@
 //! Tests of an adapter that share a process. They all begin with it, so it is unknown which one is running.
 
-use muster_proto::v1::Start;
+use muster_proto::v1::{Start, StopCause};
 
+use super::super::attempt::Attempt;
 use super::super::state::{Keeper, Now};
 use super::pick::adapter_batch;
 use super::process::Current;
-use crate::system::clock;
+use super::waiting::{index_of, run_of};
 
 impl Keeper {
     /// Returns true if the test's command takes several tests.
@@ -22,6 +23,26 @@ impl Keeper {
         }
     }
 
+    /// Lets the tests of a batch run again alone, if their process has exceeded its time. Returns the other tests.
+    pub(super) fn separate_batch(&mut self, in_flight: Vec<Current>, process: &Attempt) -> Vec<Current> {
+        let Some(first) = in_flight.first().map(|first| &first.start).filter(|first| self.is_batched(first)) else {
+            return in_flight;
+        };
+        if in_flight.len() == 1 || process.cause() != StopCause::Timeout || process.is_forsaken() {
+            in_flight
+                .iter()
+                .flat_map(|test| test.start.task)
+                .for_each(|task| self.runners.batch_hangs.note_cause(task));
+            return in_flight;
+        }
+        let indexes = in_flight.iter().map(|test| index_of(&test.start)).collect();
+        self.runners.batch_hangs.note(run_of(first), indexes, first.timeout_ms);
+        let (revoked, others): (Vec<Current>, Vec<Current>) = in_flight.into_iter().partition(|test| test.revoked);
+        // They stay on this worker, because only this keeper knows the whole batch.
+        self.queue.extend(others.into_iter().map(|test| Start { isolate: true, ..test.start }));
+        revoked
+    }
+
     /// Counts a test of a batch. After the last one, returns the time that such a process needs to start, else 0.
     pub(super) fn note_process_cost(&mut self, slot: usize, current: &Current, wall_us: u64) -> u64 {
         let is_batched = self.is_batched(&current.start);
@@ -30,7 +51,7 @@ impl Keeper {
         if !runner.is_idle() {
             return 0;
         }
-        let process_us = clock::monotonic_us().saturating_sub(current.started_us);
+        let process_us = current.elapsed_us();
         self.runners.process_costs.observe(runner.run, std::mem::take(&mut runner.ended), process_us);
         self.runners.process_costs.of(runner.run).start_us
     }

@@ -17,7 +17,6 @@ use super::super::state::{Keeper, Now};
 use super::process::{Current, Runner, Template};
 use super::templates::printed_to;
 use crate::limits::{HARNESS_TEXT_BYTES_MAX, RUNNER_PRINTED_BYTES_MAX, RUNNER_PROPERTIES_BYTES_MAX};
-use crate::system::clock;
 use crate::system::signals;
 use muster_proto::v1::keeper_event;
 
@@ -29,7 +28,7 @@ const OTHER_TIMED_OUT: &str = "another test in its process exceeded its time lim
 impl Keeper {
     /// Returns the record of a test that its runner has reported a result for.
     pub(super) fn ended_with(&mut self, slot: usize, current: Current, result: &TestResult) -> KeeperExited {
-        let wall_us = result.wall_us.unwrap_or_else(|| clock::monotonic_us().saturating_sub(current.started_us));
+        let wall_us = result.wall_us.unwrap_or_else(|| current.elapsed_us());
         let mut exited = KeeperExited {
             started_wall_ms: current.started_wall_ms,
             wall_us,
@@ -112,7 +111,7 @@ impl Keeper {
         }
         let alone = in_flight.len() == 1;
         let in_test = !in_flight.is_empty() && !process.is_forsaken() && process.cause() != StopCause::Fenced;
-        for current in in_flight.into_iter().filter(|_| !process.is_forsaken()) {
+        for current in self.separate_batch(in_flight, process).into_iter().filter(|_| !process.is_forsaken()) {
             if is_doubtful {
                 self.doubt_crash(current.start)?;
                 continue;
@@ -121,12 +120,12 @@ impl Keeper {
                 self.doubt_death(current.start)?;
                 continue;
             }
-            let innocent = if alone { None } else { innocent(process, &current, self.is_batched(&current.start)) };
+            let innocent = if alone { None } else { innocent(process, &current) };
             let is_libtest = self.program(&current.start).is_some_and(|program| program.dialect == "libtest");
             let mut exited = crashed(process, &runner, current, is_libtest);
             if let Some(suspect) = innocent {
                 exited.set_reported(Outcome::Preempted);
-                (exited.suspect, exited.message) = (suspect, why_preempted(process, suspect));
+                (exited.suspect, exited.message) = (suspect, why_preempted(process));
             }
             self.circumstances.look(&mut exited);
             self.ended.push(exited);
@@ -253,10 +252,9 @@ fn how_it_ended(process: &Attempt) -> String {
 
 /// Checks if a test may be innocent of the end of a process that it shared with other tests. `Some(true)`: the culprit
 /// is unknown. `None`: this test is the culprit, or all tests are treated alike.
-fn innocent(process: &Attempt, current: &Current, is_batched: bool) -> Option<bool> {
+fn innocent(process: &Attempt, current: &Current) -> Option<bool> {
     let over_ms = process.timed_out_ms().unwrap_or_else(|| process.root_ended_us() / 1_000);
     match process.cause() {
-        StopCause::Timeout if is_batched => Some(true),
         StopCause::Timeout => current.until_ms.is_none_or(|until_ms| until_ms > over_ms).then_some(false),
         StopCause::Revoked => (!current.revoked).then_some(false),
         StopCause::Unspecified | StopCause::OutputLimit => Some(true),
@@ -264,9 +262,8 @@ fn innocent(process: &Attempt, current: &Current, is_batched: bool) -> Option<bo
     }
 }
 
-fn why_preempted(process: &Attempt, is_suspect: bool) -> String {
+fn why_preempted(process: &Attempt) -> String {
     match process.cause() {
-        StopCause::Timeout if is_suspect => "it was running with other tests when their time was up".to_owned(),
         StopCause::Timeout => OTHER_TIMED_OUT.to_owned(),
         _ => format!("it was running with other tests when their process ended ({})", how_it_ended(process)),
     }

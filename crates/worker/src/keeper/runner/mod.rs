@@ -7,6 +7,7 @@
 mod adapter_batches;
 mod amounts;
 mod backlog;
+mod batch_hangs;
 mod catch_up;
 mod choose;
 mod compile_ahead;
@@ -87,6 +88,7 @@ pub(super) struct Runners {
     with_locks: BTreeSet<u64>,
     checked: doubt::Checked,
     suspects: Suspects,
+    batch_hangs: batch_hangs::BatchHangs,
     process_costs: process_cost::ProcessCosts,
     killed: killed::Killed,
     moved_groups: moved_groups::MovedGroups,
@@ -143,6 +145,7 @@ impl Runners {
         self.last_failures.remove(&run);
         self.with_locks.remove(&run);
         self.suspects.forget(run);
+        self.batch_hangs.forget(run);
         self.process_costs.forget(run);
         self.killed.forget(run);
         self.moved_groups.forget(run);

@@ -143,6 +143,12 @@ pub(super) struct Current {
     pub(super) told: Option<Box<TestResult>>,
 }
 
+impl Current {
+    pub(super) fn elapsed_us(&self) -> u64 {
+        crate::system::clock::monotonic_us().saturating_sub(self.started_us)
+    }
+}
+
 /// A process that executes tests of a run in a slot. Once the process is known, it is the slot's attempt.
 #[derive(Default)]
 pub(crate) struct Runner {

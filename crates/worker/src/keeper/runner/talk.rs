@@ -324,7 +324,7 @@ impl Keeper {
                 self.runners.earlier.note_doubt(test.0, now.monotonic_ms);
             }
             self.drop_printed(slot_number, result);
-            let doubtful_us = clock::monotonic_us().saturating_sub(current.started_us).max(1);
+            let doubtful_us = current.elapsed_us().max(1);
             self.wait_for_check(current.start, check);
             let doubtful =
                 KeeperStarted { token: result.token, doubtful: true, doubtful_us, ..KeeperStarted::default() };
@@ -353,6 +353,7 @@ impl Keeper {
         }
         let task = current.start.task.unwrap_or_default();
         let blamed = self.runners.suspects.judge(task, program_of(&current.start), result);
+        let blamed = self.runners.batch_hangs.judge(task, result, current.elapsed_us()).or(blamed);
         let result = blamed.as_ref().unwrap_or(result);
         let is_green = matches!(result.outcome, Outcome::Passed | Outcome::Skipped);
         let is_other_failure = fails_otherwise(&current.start, result);
