@@ -132,10 +132,17 @@ fn details(report: &AttemptReport, output: &str) -> String {
         // The reason may be in any line: a printed diff, a data race, an earlier error or panic.
         return HARNESS.replace_all(output, "").trim().to_owned();
     }
+    let (failure, printed) =
+        output.split_once("- Captured ").map_or((output, None), |(own, printed)| (own, Some(printed)));
+    let has_traceback = EXCEPTION.is_match(output) || failure.contains("Traceback (most recent call last)");
+    // A plugin's own report has the place of the test, and often a fixed message.
+    let is_own_report = !has_traceback && (file.ends_with(".py") || file.ends_with(".ipynb"));
+    // pytest's heading has the name of the test.
+    let own_report = failure.lines().filter(|line| is_own_report && !line.contains("_ ERROR at "));
     // Only its output says why a program has failed. But a fixture prints that for its first test alone.
     let ran_program = report.message.contains("CalledProcessError") && !attempt::is_error(report);
-    let printed = output.split_once("- Captured ").filter(|_| ran_program).map(|(_, printed)| printed);
-    EXCEPTION.find_iter(output).map(|line| line.as_str()).chain(printed).collect::<Vec<_>>().join("\n")
+    let exceptions = EXCEPTION.find_iter(output).map(|line| line.as_str());
+    exceptions.chain(own_report).chain(printed.filter(|_| ran_program)).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns true if the id of the task's cause begins with `id`.

@@ -125,8 +125,8 @@ mod tests {
 
     #[test]
     fn noise_does_not_split_a_cause() {
-        let one = failure("<Db at 0x7f4dc77a58c0> /tmp/pytest-of-a/pytest-3/test_a0/db after 0.12s", 5, "a");
-        let other = failure("<Db at 0x7f4dc77a59b0> /tmp/pytest-of-a/pytest-3/test_b0/db after 1.30s", 5, "b");
+        let one = failure("<Db at 0x7f4dc77a58c0> /tmp/pytest-of-a/pytest-3/test_a0/db after 0.12s", 5, "a\nE   no");
+        let other = failure("<Db at 0x7f4dc77a59b0> /tmp/pytest-of-a/pytest-3/test_b0/db after 1.30s", 5, "b\nE   no");
         assert_eq!(counts(&[one, other]), [2]);
     }
 
@@ -165,6 +165,16 @@ mod tests {
             |message| ["a", "b"].map(|text| failure(message, 5, &format!("--- Captured stderr call ---\n{text}")));
         assert_eq!(counts(&rows("subprocess.CalledProcessError: exit status 1")), [1, 1]);
         assert_eq!(counts(&rows("ConnectionError")), [2]);
+    }
+
+    /// pytest-check ends each report with the same line.
+    #[test]
+    fn own_report_of_a_plugin_must_be_equal() {
+        let rows = |form: &str| ["a", "b", "a"].map(|text| failure("Failed Checks: 1", 5, &form.replace('#', text)));
+        assert_eq!(counts(&rows("FAILURE: check #\nFailed Checks: 1")), [2, 1]);
+        assert_eq!(counts(&rows("FAILURE: check\n--- Captured stdout call ---\n#")), [3]);
+        assert_eq!(counts(&rows("__ ERROR at setup of test_# __\na.py:5: OSError")), [3], "--tb=line");
+        assert_eq!(counts(&rows("Traceback (most recent call last):\n  in test_#\nOSError")), [3], "--tb=native");
     }
 
     #[test]
