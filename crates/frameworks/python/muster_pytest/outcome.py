@@ -12,6 +12,8 @@ _isabs, _join, _normpath = os.path.isabs, os.path.join, os.path.normpath
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 # Beginnings of the messages of failed assertions and of `pytest.fail`.
 ASSERTED = ("AssertionError", "assert ", "Failed: ")
+# The first line of an exception in a traceback of pytest, and in one of an exception group.
+EXCEPTION = re.compile(r"(?m)^E +(.+)|Exception Group Traceback.*\n(?: *\|  .*\n)* *\| (.+)")
 
 
 class Places:
@@ -53,7 +55,7 @@ def crash(report):
     place = getattr(longrepr, "reprcrash", None)
     if place is not None:
         shown = last_shown(longrepr) or place
-        return str(shown.path), shown.lineno or 0, str(place.message)
+        return str(shown.path), shown.lineno or 0, str(place.message) or leading_reason(report.longreprtext)
     doctests = getattr(longrepr, "reprlocation_lines", None)
     if doctests:
         place = doctests[0][0]
@@ -61,8 +63,16 @@ def crash(report):
     lookup = getattr(longrepr, "errorstring", None)
     if lookup is not None:
         return str(longrepr.filename), (longrepr.firstlineno or 0) + 1, str(lookup)
-    lines = [line for line in report.longreprtext.splitlines() if line.strip()] if longrepr is not None else []
-    return "", 0, lines[-1].strip() if lines else ""
+    text = report.longreprtext if longrepr is not None else ""
+    last = COLOUR.sub("", text.rstrip().rpartition("\n")[2]).strip()
+    return "", 0, last if any(map(str.isalnum, last)) else leading_reason(text)
+
+
+def leading_reason(text: str) -> str:
+    """Returns the message for a plugin's report that has none at its end, such as one that ends with a drawn line."""
+    text = COLOUR.sub("", text)
+    found = EXCEPTION.search(text)
+    return first_line(found[1] or found[2] if found else text)
 
 
 def last_shown(longrepr, wanted=lambda place: True):

@@ -30,6 +30,38 @@ def test_message_goes_on_after_a_colon(ran):
     assert runner.results["test_a.py::test_0"]["message"] == "AssertionError: Arrays differ"
 
 
+GROUP = """\
+  + Exception Group Traceback (most recent call last):
+  |   File "a.py", line 3, in test_a
+  | api.Failures: found 2 faults (2 sub-exceptions)
+  +-+---------------- 1 ----------------
+    | api.ServerError: 500
+    +------------------------------------
+"""
+# The forms are those of Schemathesis, ruff and nbval.
+OWN_TEXTS = {
+    GROUP: "api.Failures: found 2 faults (2 sub-exceptions)",
+    "I001 Imports are not sorted\n --> a.py:1:1\n  |\n1 | import b, a\n  |\n": "I001 Imports are not sorted",
+    "\x1b[91mA cell has failed\x1b[0m\n- 3\n\x1b[0m\n": "A cell has failed",
+    "Traceback (most recent call last):\n  File 'a.py'\nKeyError: 1\n": "KeyError: 1",
+}
+
+
+def test_message_of_a_plugins_text_is_no_drawn_line(ran):
+    conftest = "def pytest_collection_modifyitems(items):\n    for item in items: item.repr_failure = lambda info: str(info.value)"
+    tests = "".join(f"def test_{at}(): raise OSError({text!r})\n" for at, text in enumerate(OWN_TEXTS))
+    runner = ran(conftest=conftest, test_a=tests)
+    assert [result["message"] for result in runner.results.values()] == [*OWN_TEXTS.values()]
+
+
+def test_place_without_a_message_gets_that_of_the_text(ran):
+    conftest = """\
+    def pytest_exception_interact(report): report.longrepr.reprcrash.message = ""
+    """
+    runner = ran(conftest=conftest, test_a="def test_0(): raise TypeError('unexpected output')")
+    assert runner.results["test_a.py::test_0"]["message"] == "TypeError: unexpected output"
+
+
 def test_library_assertion_has_the_callers_place(ran, suite):
     suite(**{"site-packages/checks": "def check(): raise AssertionError('no')\ndef connect(): raise OSError('no')\n"})
     runner = ran(
