@@ -179,3 +179,17 @@ def test_b(report): assert report.exists()
     let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", tests)]) else { return };
     suite.muster(&["--slots", "2"]).exits(0).says("2 selected = 2 passed");
 }
+
+/// pytest-workflow runs its pipelines there, and then searches their output in threads.
+#[test]
+fn program_before_the_loop_runs_once_without_a_fork() {
+    let conftest = "\
+import subprocess, threading
+def pytest_runtestloop(session):
+    subprocess.run('echo ran >> noted', shell=True)
+    threading.Thread(target=threading.Event().wait, daemon=True).start()
+";
+    let Some((printed, noted)) = run(conftest, "19 passed + 1 failed") else { return };
+    assert_eq!(noted, ["ran"]);
+    assert!(printed.contains("pytest_runtestloop in conftest.py runs a program"), "{printed}");
+}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import resource
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
@@ -41,6 +42,8 @@ class Loops:
     def __init__(self, loading: Loading) -> None:
         self.loading = loading
         self.reports: Reports = defaultdict(list)
+        # The first hook that has run a program.
+        self.with_program = ""
 
     def run(self, session: pytest.Session, muster: object) -> str:
         """Why the suite needs one process; empty if no other loop has run its tests."""
@@ -56,9 +59,12 @@ class Loops:
     def call(self, hook: HookImpl, session: pytest.Session) -> bool:
         self.loading.stop(YOUNG)
         session.config.pluginmanager.register(self)
+        children = resource.getrusage(resource.RUSAGE_CHILDREN)
         try:
             return child.call(hook, session=session) is not None
         finally:
+            if resource.getrusage(resource.RUSAGE_CHILDREN) != children:
+                self.with_program = self.with_program or name_of(hook)
             session.config.pluginmanager.unregister(self)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:

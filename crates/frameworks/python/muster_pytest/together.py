@@ -124,6 +124,8 @@ def of_plugins(session: pytest.Session) -> str:
     qase = getattr(manager.get_plugin("qase-pytest"), "reporter", None)
     if type(getattr(qase, "reporter", None)).__name__ == "QaseReport":
         return "each process would empty the directory of Qase's report"
+    if hasattr(session.config, "workflow_queue") and getattr(session.config, "executed_workflows", None):
+        return "pytest-workflow would run all workflows in each process"
     harvests = manager.hasplugin("harvest") or manager.hasplugin("pytest_harvest.plugin")
     if harvests and any(HARVESTS.intersection(getattr(item, "fixturenames", ())) for item in session.items):
         return "pytest-harvest gives a test the results of all earlier ones"
@@ -220,6 +222,8 @@ def of_process(session: pytest.Session, wants_workers: bool) -> str:
         return f"the suite listens on {port} from when it is loaded, which only one process can"
     if reason := of_database(muster, muster.drivers.loaded_with or kept_data(muster), wants_workers):
         return reason
+    if muster.loops.with_program and not wants_workers:
+        return f"{muster.loops.with_program} runs a program, and would do so in each process"
     for plugin in () if wants_workers else session.config.pluginmanager.get_plugins():
         begins, ends = (gathering.own_hooks(plugin, names) for names in (BEGINS, ENDS))
         if begins and ends and not (expects_workers(plugin) or only_removes_own_directory(plugin, begins, ends)):

@@ -10,11 +10,12 @@ ASK = """
 import sys
 sys.path.insert(0, {home!r})
 import pytest
-from muster_pytest import capture, drivers, environment, together
+from muster_pytest import capture, drivers, environment, loops, together
 class Muster:
     __name__ = "muster"
     context = environment.Context({{}})
     drivers = drivers.Drivers()
+    loops = loops.Loops(None)
     watch = environment.Watch()
     watch.look_at_descriptors()
     watch.start()
@@ -118,6 +119,12 @@ def test_a_hook_that_waits_for_the_last_test(reason, condition, waits):
 def test_a_test_that_harvests_the_whole_session(reason):
     conftest = "def pytest_configure(config): config.pluginmanager.register(object(), 'harvest')\n"
     assert "pytest-harvest" in reason(conftest=conftest, test_a="def test_0(session_results_df): pass\n")
+
+
+@pytest.mark.parametrize("workflows", [{}, {"align": "test_a.yml::align"}])
+def test_workflows_run_before_all_tests(reason, workflows):
+    conftest = f"def pytest_configure(config): config.workflow_queue, config.executed_workflows = [], {workflows}\n"
+    assert ("pytest-workflow" in reason(conftest=conftest, test_a=TEST)) == bool(workflows)
 
 
 def test_an_option_that_writes_expected_results(reason):
