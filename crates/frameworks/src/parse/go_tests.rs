@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::go_cases::FailedCases;
-use super::text::{file, find, joined, number, one_line, without_newline};
+use super::text::{file, find, joined, number, one_line, place, without_newline};
 use super::{CaseEnd, CaseOutcome, Logged, testify};
 use crate::limits::{CASE_MESSAGE_BYTES_MAX, CASE_MESSAGE_LINES_MAX, GO_MESSAGES_MAX, GO_PACKAGES_MAX, GO_TESTS_MAX};
 
@@ -243,11 +243,14 @@ impl Test {
             (self.logging, self.reported) = (false, Some(outcome));
             return;
         }
-        if let Some((_, _, lines)) = self.logged.back_mut()
+        if let Some(last) = self.logged.back_mut()
             && self.logging
             && let Some(more) = line.strip_prefix(LOGGED_ON)
         {
-            self.part.read(more).into_iter().for_each(|reason| keep(lines, reason));
+            match script_failure(more).filter(|_| self.part == testify::Part::Other) {
+                Some(failure) => (*last, self.part) = (failure, testify::Part::LeftOut),
+                None => self.part.read(more).into_iter().for_each(|reason| keep(&mut last.2, reason)),
+            }
             return;
         }
         self.logging = false;
@@ -371,6 +374,14 @@ fn frame_of_test(line: &[u8]) -> Option<(String, u32)> {
 /// Returns true if this is a benchmark, which is not a test.
 pub(super) fn is_benchmark(id: &str) -> bool {
     id.starts_with("Benchmark")
+}
+
+/// Parses `FAIL: testdata/a.txtar:3: TEXT`. testscript logs it after the variables and commands of the script.
+fn script_failure(line: &[u8]) -> Option<(String, u32, Vec<Vec<u8>>)> {
+    let rest = line.strip_prefix(b"FAIL: ")?;
+    let at = find(rest, b": ")?;
+    let (file, line) = place(&rest[..at]).filter(|(file, _)| file.ends_with(".txt") || file.ends_with(".txtar"))?;
+    Some((file, line, vec![bounded(&rest[at + 2..])]))
 }
 
 #[cfg(test)]

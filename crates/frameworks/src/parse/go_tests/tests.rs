@@ -45,6 +45,8 @@ fn libraries_give_their_reason() {
     let gomock =
         ["    a_test.go:9: missing call(s) to M.F()\n", "    a_test.go:9: aborting test due to missing call(s)\n"];
     assert_eq!(failed(&gomock), wanted("missing call(s) to M.F()", "a_test.go", 9));
+    let script = ["    testscript.go:429: WORK=/w\n", "        FAIL: t/b.txt:3: no match\n", "        > stop\n"];
+    assert_eq!(failed(&script), wanted("no match", "t/b.txt", 3));
     let ginkgo = ["    a_test.go:3: begins\n", "Summarizing 1 Failure:\n", "  [FAIL] Cart\n", "  /m/a_test.go:6\n"];
     assert_eq!(failed(&ginkgo), wanted("Cart failed", "/m/a_test.go", 6));
 }
