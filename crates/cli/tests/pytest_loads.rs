@@ -1,6 +1,7 @@
 //! pytest suites that each slot loads by itself, and those that cannot be loaded twice.
 
 use crate::support::suite::Suite;
+use crate::support::until;
 
 const TESTS: &str = "\
 import pytest
@@ -239,4 +240,20 @@ fn without_n_the_first_load_is_alone() {
     let Some(suite) = Suite::new(&[("conftest.py", conftest), ("test_a.py", TESTS)]) else { return };
     suite.muster(&["--slots", "2"]).exits(1).says(COUNTS);
     assert_eq!(suite.sandbox.lines("loads")[..2], ["begins", "ends"]);
+}
+
+/// With `-n`, the runners begin before the first process has loaded the suite.
+#[test]
+fn cancel_stops_runners_that_are_loading() {
+    let hangs = "import os\nif 'PYTEST_XDIST_WORKER' in os.environ:\n    open('loading', 'w').close()\n    threading.Event().wait()\n";
+    for words in [&[][..], &["--", "-n", "2"]] {
+        let Some(suite) = Suite::new(&[("conftest.py", &format!("{THREAD}{hangs}")), ("test_a.py", TESTS)]) else {
+            return;
+        };
+        let run = suite.start("run", &[&["--slots", "2", "--run-id", "slow"], words].concat());
+        let is_leased = || suite.sandbox.run("tasks slow --state running").stdout.contains("test_each");
+        until(|| suite.sandbox.path("loading").exists() && is_leased(), || run.stdout());
+        suite.sandbox.run("cancel slow").exits(0);
+        run.wait().exits(130).says("12 selected = 0 passed + 12 cancelled").does_not_say("between two tests");
+    }
 }

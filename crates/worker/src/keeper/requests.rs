@@ -91,6 +91,7 @@ impl Keeper {
             self.queue.remove(at)
         });
         if let Some(start) = waiting {
+            self.stop_loading_runners(now, &start.run_id, stop);
             return self.link.push(keeper_event::Kind::Exited(not_started(&start)));
         }
         if self.stop_in_runner(now, stop)? {

@@ -6,7 +6,7 @@ use muster_proto::v1::{Start, Stop, StopCause, keeper_event};
 
 use super::super::attempt::not_started;
 use super::super::state::{Keeper, Now};
-use super::process::Runner;
+use super::process::{Origin, Runner, Stage, Template};
 use crate::limits::{RUNNER_HOLD_MS_MAX, SESSION_OVER_MS};
 use crate::system::procfs;
 
@@ -79,6 +79,23 @@ impl Keeper {
         }
     }
 
+    /// Stops the runners of a cancelled run that are still loading its suite. They would not answer before that ends.
+    pub(in crate::keeper) fn stop_loading_runners(&mut self, now: Now, run_id: &str, stop: &Stop) {
+        let is_spawning = |template: &&mut Template| template.stage == Stage::Ready { runners: Origin::Spawned };
+        let template = self.runners.templates.get_mut(run_id).filter(is_spawning);
+        let Some(template) = template.filter(|_| !stop.unstarted_only) else { return };
+        for early in template.early.iter_mut().filter(|early| !early.has_loaded) {
+            early.is_ending = true;
+            early.process.stop(StopCause::Revoked, now.monotonic_ms, stop.grace_ms);
+        }
+        for slot in &mut self.slots {
+            let is_loading = slot.runner.as_ref().is_some_and(|runner| runner.run_id == run_id && !runner.has_loaded);
+            if let Some(process) = slot.attempt.as_mut().filter(|_| is_loading) {
+                process.stop(StopCause::Revoked, now.monotonic_ms, stop.grace_ms);
+            }
+        }
+    }
+
     /// Stops a test of a batch whose tokens are in order, without walking through it. Returns true if there was one.
     /// Otherwise cancelling a large program would take quadratic time.
     pub(in crate::keeper) fn stop_in_sorted_batch(&mut self, stop: &Stop) -> bool {
@@ -96,6 +113,7 @@ impl Keeper {
         for slot in &mut self.slots {
             let Some(runner) = &mut slot.runner else { continue };
             if let Some(start) = runner.reserved.take_if(|start| start.token == stop.token) {
+                self.stop_loading_runners(now, &start.run_id, stop);
                 self.link.push(keeper_event::Kind::Exited(not_started(&start)))?;
                 return Ok(true);
             }

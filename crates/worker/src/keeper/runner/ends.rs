@@ -101,7 +101,8 @@ impl Keeper {
         let is_whole = self.runners.templates.get(&runner.run_id).is_some_and(|template| template.id == runner.id);
         let in_order = runner.stopping && ((code, signal) == (0, 0) || is_whole);
         let has_exited = signal == 0 && process.cause() == StopCause::Unspecified;
-        let was_cancelled = (runner.isolated || !self.is_suite(runner.run)) && process.cause() == StopCause::Revoked;
+        let has_no_reports = runner.isolated || !runner.has_loaded || !self.is_suite(runner.run);
+        let was_cancelled = has_no_reports && process.cause() == StopCause::Revoked;
         if process.is_forsaken() || (in_flight.is_empty() && (in_order || was_cancelled)) {
             // The worker is dead, so the end is not recorded, or there is nothing to report.
         } else if has_exited && self.note_failed_load(&runner, &how) {
