@@ -1,6 +1,7 @@
 //! Tests `muster run` on cargo projects.
 
 mod compile_ahead;
+mod descriptors;
 mod doc_tests;
 mod inner_harness;
 mod large;

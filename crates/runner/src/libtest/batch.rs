@@ -14,6 +14,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use super::call::{Call, Scope};
 use super::flight::{Flight, Since};
 use super::log::{Entry, Log};
+use super::lost_log::{self, LostLog};
 use super::results::{add_output, bytes_of, failure, said, spoilt};
 use super::sections::{self, Wanted};
 use super::{Over, alone, not_here, plain};
@@ -184,6 +185,10 @@ impl<'a> BatchProcess<'a> {
             self.last.take().map_or(Ok(()), |last| runner.ended(last))?;
             return Ok(Over::Refused);
         }
+        let is_log_short = !self.waiting.is_empty() && matches!(end.code, Some(0 | EXIT_FAILED));
+        if let Some(lost) = is_log_short.then(|| lost_log::detect(&tail, self.waiting.keys())).flatten() {
+            return self.without_log(runner, lost, end, from..until);
+        }
         if end.code == Some(0) && self.waiting.is_empty() && ends_well(&tail) {
             // These entries came from children that tests have started with their own arguments.
             self.ended.iter_mut().for_each(|ended| ended.failed = false);
@@ -219,6 +224,17 @@ impl<'a> BatchProcess<'a> {
             self.waiting.extend(runner.program_died()?.into_iter().map(|item| (item.name().to_owned(), item)));
         }
         Ok(Over::Whole)
+    }
+
+    fn without_log(mut self, runner: &mut Runner, lost: LostLog, end: End, printed: Range<u64>) -> io::Result<Over> {
+        if lost == LostLog::Finished && !self.alone {
+            let mut rest = std::mem::take(self.waiting);
+            rest.values().try_for_each(|item| self.begin(runner, item))?;
+            rest.extend(self.ended.drain(..).map(|ended| (ended.item.name().to_owned(), ended.item)));
+            return plain::report(runner, rest, end, printed.start).map(|()| Over::Whole);
+        }
+        self.tell_ended(runner, end, printed.start, printed.end)?;
+        Ok(if self.call.all { Over::Refused } else { Over::WithoutLog })
     }
 
     /// Returns true if the harness has announced fewer tests than it was asked for.

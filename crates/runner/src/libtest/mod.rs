@@ -12,6 +12,7 @@ mod batch;
 mod call;
 mod flight;
 mod log;
+mod lost_log;
 mod mimic;
 mod mimic_log;
 mod mimic_selection;
@@ -56,9 +57,9 @@ impl Default for Libtest {
 enum Over {
     /// All tests have results, or the remaining ones continue in another process.
     Whole,
-    /// The harness of the program writes no log.
+    /// The harness of the program writes no log, or a test takes it away.
     WithoutLog,
-    /// Tests have refused muster's arguments. Those that have failed are waiting again.
+    /// Tests have refused muster's arguments, or closed the log. The whole program must run again without them.
     Refused,
     /// The keeper has killed the process. It also decides about the tests without a result.
     Stopped,

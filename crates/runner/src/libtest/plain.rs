@@ -1,5 +1,5 @@
-//! Runs a program whose tests parse the arguments of their process, and refuse those that muster adds. It gets only
-//! cargo's arguments. So there is no log, and all results come from the summary at its end.
+//! Runs a program whose tests parse the arguments of their process, and refuse those that muster adds, or close
+//! the log. It gets only cargo's arguments. So there is no log, and all results come from the summary at its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, BufReader, Read};
@@ -10,7 +10,7 @@ use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::results::{add_output, bytes_of, failure, spoilt};
 use super::sections::{self, Wanted};
-use crate::child::Process;
+use crate::child::{End, Process};
 use crate::process_end::ended_with;
 use crate::runner::Runner;
 
@@ -61,7 +61,7 @@ pub(super) fn execute(
     runner: &mut Runner,
     program: &Program,
     threads: usize,
-    mut waiting: BTreeMap<String, Item>,
+    waiting: BTreeMap<String, Item>,
     begun: &mut BTreeSet<u64>,
 ) -> io::Result<()> {
     let words = Words::read(&program.args);
@@ -79,6 +79,11 @@ pub(super) fn execute(
         // The keeper has killed the process and knows the reason.
         return Ok(());
     }
+    report(runner, waiting, end, from)
+}
+
+/// Reports `waiting` by what their process has printed since `from`.
+pub(super) fn report(runner: &mut Runner, mut waiting: BTreeMap<String, Item>, end: End, from: u64) -> io::Result<()> {
     let until = runner.printed.bytes()?;
     let summary = Summary::read(runner.printed.part(from, until)?)?;
     let output_of = |name: &String| waiting.get_key_value(name).map(|(name, item)| (&**name, Path::new(&item.output)));
