@@ -403,6 +403,9 @@ fn hang_that_needs_company_fails_the_run() {
 fn slow_batch_is_not_taken_for_a_hang() {
     let slow = "[ $# -gt 1 ] && has_bad && echo $1 $2 > slow; for id; do grep -qsw $id slow && sleep 1.2; done";
     let sandbox = shared("junit", &format!("{slow}; cases"));
-    sandbox.run("run --framework x --slots 1 --timeout 2s --grace 0s").exits(0).says("40 selected = 40 passed");
-    assert!(sandbox.path("slow").exists());
+    sandbox
+        .run("run --framework x --slots 1 --timeout 2s --grace 0s")
+        .exits(0)
+        .says("40 selected = 40 passed")
+        .says("attempts were interrupted");
 }

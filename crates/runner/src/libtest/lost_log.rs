@@ -17,7 +17,7 @@ pub(super) enum LostLog {
 pub(super) fn detect<'a>(printed: &[u8], mut unlogged: impl Iterator<Item = &'a String>) -> Option<LostLog> {
     let printed = String::from_utf8_lossy(printed);
     let last = printed.trim_end().lines().next_back()?;
-    // The harness has these words for any failed write.
+    // The harness prints this for any failed write, also while it runs tests.
     if last.contains("error: io error when listing tests: ") {
         return Some(LostLog::Stopped);
     }

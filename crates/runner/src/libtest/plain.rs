@@ -1,5 +1,5 @@
-//! Runs a program whose tests parse the arguments of their process, and refuse those that muster adds, or close
-//! the log. It gets only cargo's arguments. So there is no log, and all results come from the summary at its end.
+//! Runs a program whose tests refuse the arguments that muster adds, or close the descriptor of the log.
+//! It gets only cargo's arguments. So there is no log, and all results come from the summary at its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, BufReader, Read};

@@ -23,24 +23,18 @@ impl Keeper {
         }
     }
 
-    /// Lets the tests of a batch run again alone, if their process has exceeded its time. Returns the other tests.
-    pub(super) fn separate_batch(&mut self, in_flight: Vec<Current>, process: &Attempt) -> Vec<Current> {
+    /// Notes the tests that were in flight when their process ended, if they belong to a batch.
+    pub(super) fn note_batch_end(&mut self, in_flight: &[Current], process: &Attempt) {
         let Some(first) = in_flight.first().map(|first| &first.start).filter(|first| self.is_batched(first)) else {
-            return in_flight;
+            return;
         };
-        if in_flight.len() == 1 || process.cause() != StopCause::Timeout || process.is_forsaken() {
-            in_flight
-                .iter()
-                .flat_map(|test| test.start.task)
-                .for_each(|task| self.runners.batch_hangs.note_cause(task));
-            return in_flight;
+        for task in in_flight.iter().filter_map(|test| test.start.task) {
+            self.runners.batch_hangs.note_cause(task);
         }
-        let indexes = in_flight.iter().map(|test| index_of(&test.start)).collect();
-        self.runners.batch_hangs.note(run_of(first), indexes, first.timeout_ms);
-        let (revoked, others): (Vec<Current>, Vec<Current>) = in_flight.into_iter().partition(|test| test.revoked);
-        // They stay on this worker, because only this keeper knows the whole batch.
-        self.queue.extend(others.into_iter().map(|test| Start { isolate: true, ..test.start }));
-        revoked
+        if in_flight.len() > 1 && process.cause() == StopCause::Timeout {
+            let indexes = in_flight.iter().map(|test| index_of(&test.start)).collect();
+            self.runners.batch_hangs.note(run_of(first), indexes, first.timeout_ms);
+        }
     }
 
     /// Counts a test of a batch. After the last one, returns the time that such a process needs to start, else 0.

@@ -112,7 +112,8 @@ impl Keeper {
         }
         let alone = in_flight.len() == 1;
         let in_test = !in_flight.is_empty() && !process.is_forsaken() && process.cause() != StopCause::Fenced;
-        for current in self.separate_batch(in_flight, process).into_iter().filter(|_| !process.is_forsaken()) {
+        self.note_batch_end(&in_flight, process);
+        for current in in_flight.into_iter().filter(|_| !process.is_forsaken()) {
             if is_doubtful {
                 self.doubt_crash(current.start)?;
                 continue;
@@ -121,12 +122,12 @@ impl Keeper {
                 self.doubt_death(current.start)?;
                 continue;
             }
-            let innocent = if alone { None } else { innocent(process, &current) };
+            let innocent = if alone { None } else { innocent(process, &current, self.is_batched(&current.start)) };
             let is_libtest = self.program(&current.start).is_some_and(|program| program.dialect == "libtest");
             let mut exited = crashed(process, &runner, current, is_libtest);
             if let Some(suspect) = innocent {
                 exited.set_reported(Outcome::Preempted);
-                (exited.suspect, exited.message) = (suspect, why_preempted(process));
+                (exited.suspect, exited.message) = (suspect, why_preempted(process, suspect));
             }
             self.circumstances.look(&mut exited);
             self.ended.push(exited);
@@ -253,9 +254,10 @@ fn how_it_ended(process: &Attempt) -> String {
 
 /// Checks if a test may be innocent of the end of a process that it shared with other tests. `Some(true)`: the culprit
 /// is unknown. `None`: this test is the culprit, or all tests are treated alike.
-fn innocent(process: &Attempt, current: &Current) -> Option<bool> {
+fn innocent(process: &Attempt, current: &Current, is_batched: bool) -> Option<bool> {
     let over_ms = process.timed_out_ms().unwrap_or_else(|| process.root_ended_us() / 1_000);
     match process.cause() {
+        StopCause::Timeout if is_batched => Some(true),
         StopCause::Timeout => current.until_ms.is_none_or(|until_ms| until_ms > over_ms).then_some(false),
         StopCause::Revoked => (!current.revoked).then_some(false),
         StopCause::Unspecified | StopCause::OutputLimit => Some(true),
@@ -263,8 +265,9 @@ fn innocent(process: &Attempt, current: &Current) -> Option<bool> {
     }
 }
 
-fn why_preempted(process: &Attempt) -> String {
+fn why_preempted(process: &Attempt, is_suspect: bool) -> String {
     match process.cause() {
+        StopCause::Timeout if is_suspect => "it was running with other tests when their time was up".to_owned(),
         StopCause::Timeout => OTHER_TIMED_OUT.to_owned(),
         _ => format!("it was running with other tests when their process ended ({})", how_it_ended(process)),
     }
