@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use muster_frameworks::parse::libtest_text::announced_tests;
 
-/// What the harness has done without its log.
+/// How the harness ended after it lost its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LostLog {
     /// It could not write, and has stopped.
