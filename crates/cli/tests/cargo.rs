@@ -1,6 +1,7 @@
 //! Tests `muster run` on cargo projects.
 
 mod compile_ahead;
+mod coverage;
 mod descriptors;
 mod doc_tests;
 mod inner_harness;

@@ -11,6 +11,7 @@ pub mod ids;
 pub mod layout;
 pub mod limits;
 pub mod outcome;
+pub mod raw_profiles;
 pub mod resource;
 pub mod run_size;
 pub mod session_end;

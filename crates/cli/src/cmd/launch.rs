@@ -2,6 +2,7 @@
 //! it, and follow it. A framework only lists.
 
 use muster_frameworks::config::rules::TestRules;
+use muster_proto::raw_profiles;
 use muster_proto::v1::{OpenRun, RunSummary};
 
 use super::draft::{Draft, Goal};
@@ -9,7 +10,7 @@ use super::follow::Follow;
 use super::programs::growing::Growing;
 use super::selection::{self, Selected};
 use super::submit::{Submission, submit, submit_growing};
-use super::{ended, programs, pytest, resolve, resume};
+use super::{ended, fetch, programs, pytest, resolve, resume};
 use crate::args::needs::Need;
 use crate::exit_code::{CommandResult, Failure, INCOMPLETE};
 use crate::host::Reader;
@@ -67,6 +68,10 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
     written.retain(|_| draft.sends_files());
     match existing {
         None => {
+            if draft.sends_files() {
+                let root = &draft.context.place.root;
+                fetch::coverage::ask_for(draft.options(), root);
+            }
             draft.send_files(workspace::Extra { built: [built, needed].concat(), imported }).await?;
             programs::compile_ahead::begin(draft, &tasks, &compiled_ahead).await?;
             draft.conceal_environment().await?;
@@ -93,7 +98,8 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
         }
     }
     let place = &draft.context.place;
-    draft.follow().await?.fetch.submit(place, &written)?;
+    let has_profiles = draft.options().runner.as_ref().is_some_and(raw_profiles::are_wanted);
+    draft.follow().await?.fetch.submit(place, &written, has_profiles)?;
     let mut follow = draft.take_follow().await?;
     let in_copy = workspace::is_copied(draft.open.options.as_ref());
     (follow.fetch.in_copy, follow.ends.in_copy) = (in_copy, in_copy);

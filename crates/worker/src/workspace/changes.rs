@@ -8,12 +8,13 @@ use std::path::{Path, PathBuf};
 
 use muster_proto::changes::{self, CONTENTS_ATTEMPT, LIST_ATTEMPT};
 use muster_proto::layout::{DataDir, SESSION_END_INDEX};
+use muster_proto::raw_profiles;
 use muster_proto::v1::workspace_entry::What;
 use muster_proto::v1::{Changes, TaskRef, WorkspaceEntry, WorkspaceFile};
 use sha2::{Digest, Sha256};
 
 use super::cache::named;
-use super::stamps::{FileStamps, look, stamp, walk};
+use super::stamps::{FileStamps, stamp, walk};
 
 /// Directories that tools keep for themselves.
 const CACHES: [&str; 5] = [".git", ".hypothesis", ".pytest_cache", "__pycache__", "node_modules"];
@@ -27,24 +28,30 @@ pub(super) struct Baseline {
     before: io::Result<FileStamps>,
     list: PathBuf,
     contents: PathBuf,
+    /// True if profiles of coverage also count in caches. cargo-llvm-cov puts them in `target`.
+    keeps_profiles: bool,
 }
 
 impl Baseline {
     /// Looks at the copy, and marks the list of its changes as pending. Blocks.
-    pub(super) fn take(data: &DataDir, run: u64, dir: &Path) -> io::Result<Self> {
+    pub(super) fn take(data: &DataDir, run: u64, dir: &Path, keeps_profiles: bool) -> io::Result<Self> {
         let [list, contents] = [LIST_ATTEMPT, CONTENTS_ATTEMPT].map(|attempt| output(data, run, attempt));
         let before = match list.exists() {
             true => Err(io::Error::other("the worker had to make a new copy of the project during the run")),
-            false => look(dir, is_no_cache),
+            false => {
+                let mut seen = FileStamps::new();
+                each_file(dir, keeps_profiles, |below, meta| _ = seen.insert(below.to_owned(), stamp(meta)))
+                    .map(|()| seen)
+            }
         };
         fs::create_dir_all(data.run_output(run)).map_err(|error| named(&data.run_output(run), error))?;
         replace(&list, &changes::pending())?;
-        Ok(Self { dir: dir.to_owned(), before, list, contents })
+        Ok(Self { dir: dir.to_owned(), before, list, contents, keeps_profiles })
     }
 
     /// Stores what has changed, or the reason why that is not possible. Blocks.
     pub(super) fn keep_changes(self) -> io::Result<()> {
-        match self.before.and_then(|before| store(&self.dir, &before, &self.contents)) {
+        match self.before.and_then(|before| store(&self.dir, &before, &self.contents, self.keeps_profiles)) {
             Ok(entries) => replace(&self.list, &changes::encode(&Changes { entries, ..Changes::default() })),
             Err(error) => {
                 // On a full disk, this makes room for the list. The file may not exist.
@@ -92,14 +99,25 @@ fn is_no_cache(dir: &Path) -> bool {
         && !CACHE_MARKS.iter().any(|name| dir.join(name).exists())
 }
 
+/// Calls `each` once for everything outside of caches. With `keeps_profiles`, it also gets the profiles in them.
+fn each_file(dir: &Path, keeps_profiles: bool, mut each: impl FnMut(&Path, &fs::Metadata)) -> io::Result<()> {
+    let mut visit = |below: &Path, meta: &fs::Metadata, wants_profiles: bool| {
+        if (keeps_profiles && raw_profiles::is_one(below)) == wants_profiles {
+            each(below, meta);
+        }
+        Ok(())
+    };
+    walk(dir, is_no_cache, |below, meta| visit(below, meta, false))?;
+    if keeps_profiles { walk(dir, |_| true, |below, meta| visit(below, meta, true)) } else { Ok(()) }
+}
+
 /// Copies the new and the changed files into `contents`. Returns their entries, and those of deleted files.
-fn store(dir: &Path, before: &FileStamps, contents: &Path) -> io::Result<Vec<WorkspaceEntry>> {
+fn store(dir: &Path, before: &FileStamps, contents: &Path, keeps_profiles: bool) -> io::Result<Vec<WorkspaceEntry>> {
     let mut written = Vec::new();
-    walk(dir, is_no_cache, |below, meta| {
+    each_file(dir, keeps_profiles, |below, meta| {
         if meta.is_file() && before.get(below) != Some(&stamp(meta)) {
             written.push((below.to_owned(), meta.clone()));
         }
-        Ok(())
     })?;
     changes::check_size(written.iter().map(|(_, meta)| meta.len())).map_err(io::Error::other)?;
     let entry = |below: &Path, what| WorkspaceEntry { path: below.as_os_str().as_bytes().to_vec().into(), what };
@@ -173,7 +191,7 @@ mod tests {
         }
 
         fn take(&self) -> Baseline {
-            Baseline::take(&self.data(), 7, &self.path("")).expect("writable")
+            Baseline::take(&self.data(), 7, &self.path(""), false).expect("writable")
         }
 
         fn listed(&self) -> Result<Option<Vec<WorkspaceEntry>>, String> {

@@ -13,7 +13,7 @@ use muster_proto::blob::BlobDigest;
 use muster_proto::limits::WORKSPACE_ENCODED_BYTES_MAX;
 use muster_proto::v1::workspace_spec::Source;
 use muster_proto::v1::{GitSource, RunContext, Workspace, WorkspacePrepare};
-use muster_proto::workspace;
+use muster_proto::{raw_profiles, workspace};
 
 use super::changes::Baseline;
 use super::fetch::fetch;
@@ -87,7 +87,8 @@ async fn add_directories(made: &mut Made) -> Result<(), Unmade> {
 async fn baseline(workspaces: &SharedWorkspaces, order: &Order, made: &Made) -> Option<Baseline> {
     let dir = made.places.first().filter(|_| order.context.runner.is_some())?.path.clone();
     let (data, run) = (workspaces.data.clone(), order.context.run);
-    let taken = blocking(move || Baseline::take(&data, run, &dir)).await;
+    let keeps_profiles = order.context.runner.as_ref().is_some_and(raw_profiles::are_wanted);
+    let taken = blocking(move || Baseline::take(&data, run, &dir, keeps_profiles)).await;
     taken.inspect_err(|error| tracing::error!("cannot keep the files that tests will write: {error}")).ok()
 }
 

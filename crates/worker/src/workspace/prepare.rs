@@ -47,7 +47,7 @@ pub(super) async fn prepare(
         return Ok(());
     }
     let at = dir.to_owned();
-    let before = super::blocking::blocking(move || look(&at, |_| true)).await.map_err(failed)?;
+    let before = super::blocking::blocking(move || look(&at)).await.map_err(failed)?;
     run(prepare, dir, means).await?;
     let (from, home) = (dir.to_owned(), workspaces.prepared.clone());
     super::blocking::blocking(move || keep(&from, &before, &home, &kept)).await.map_err(failed)
@@ -235,7 +235,7 @@ mod tests {
         };
         write("same", "1");
         write("changed", "1");
-        let before = look(&tree, |_| true).expect("looked");
+        let before = look(&tree).expect("looked");
         write("changed", "22");
         write("deps/lib/new", "3");
         symlink("new", tree.join("deps/lib/link")).expect("writable");

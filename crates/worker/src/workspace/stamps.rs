@@ -11,12 +11,16 @@ use super::cache::named;
 /// Values that show if a file was written, by path: inode number, size, change time.
 pub(super) type FileStamps = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
 
-pub(super) fn look(dir: &Path, enters: fn(&Path) -> bool) -> io::Result<FileStamps> {
+pub(super) fn look(dir: &Path) -> io::Result<FileStamps> {
     let mut seen = FileStamps::new();
-    walk(dir, enters, |below, meta| {
-        seen.insert(below.to_owned(), stamp(meta));
-        Ok(())
-    })?;
+    walk(
+        dir,
+        |_| true,
+        |below, meta| {
+            seen.insert(below.to_owned(), stamp(meta));
+            Ok(())
+        },
+    )?;
     Ok(seen)
 }
 

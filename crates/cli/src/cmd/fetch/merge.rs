@@ -7,9 +7,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use muster_proto::changes;
 use muster_proto::v1::workspace_entry::What;
 use muster_proto::v1::{WorkspaceEntry, WorkspaceFile};
+use muster_proto::{changes, raw_profiles};
 
 use super::local;
 use super::pattern::Pattern;
@@ -47,6 +47,8 @@ pub(super) struct Target<'a> {
     pub(super) wanted: &'a [Pattern],
     /// The file to which Go's tests append their coverage.
     pub(super) profile: Option<PathBuf>,
+    /// The id of the run, if it has asked for LLVM's files of coverage.
+    pub(super) raw_profiles_of: Option<&'a str>,
     /// The period in which pytest listed the tests here.
     pub(super) listing: Option<Range<SystemTime>>,
     /// The time at which the workers got their copy. Later edits are not in it.
@@ -63,6 +65,16 @@ pub(super) fn merge<'a>(lists: &'a Lists<'a>, workers: usize, target: &Target<'_
         let is_wanted = target.wanted.iter().any(|pattern| pattern.matches(below));
         if is_wanted && target.profile.as_ref() == Some(&path) {
             merged.profile = Some((below.to_owned(), versions));
+            continue;
+        }
+        if let Some(run_id) = target.raw_profiles_of.filter(|_| raw_profiles::is_one(below)) {
+            let named = versions.into_iter().map(|version| (raw_profile_name(below, run_id, version.worker), version));
+            let mut missing = named.filter(|(name, version)| !local::has(&target.root.join(name), version.file));
+            if is_wanted {
+                merged.steps.extend(missing);
+            } else if missing.next().is_some() {
+                merged.unasked.push(below.to_owned());
+            }
             continue;
         }
         // A newer file here is a joined report, or an edit. Only an edit of a wanted file is a problem.
@@ -110,6 +122,11 @@ fn own_name(path: &Path, worker: &str) -> PathBuf {
     name.into()
 }
 
+/// Returns a name such as `42.from-RUN-w1.profraw`. Other machines and later runs use the same process ids.
+fn raw_profile_name(path: &Path, run_id: &str, worker: &str) -> PathBuf {
+    own_name(&path.with_extension(""), &format!("{run_id}-{worker}")).with_added_extension(raw_profiles::EXTENSION)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -123,6 +140,7 @@ mod tests {
             root: dir.path(),
             wanted: &wanted,
             profile: None,
+            raw_profiles_of: None,
             listing: None,
             copied_at: SystemTime::now(),
             joined_at: None,

@@ -4,6 +4,7 @@
 //! reports that pytest also wrote while it listed the tests. The others are only named.
 
 mod apply;
+pub(super) mod coverage;
 mod download;
 mod local;
 mod merge;
@@ -18,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use muster_frameworks::adapter::CONFIG;
+use muster_proto::raw_profiles;
 use muster_proto::v1::{Outcome, RunSummary, RunnerSpec, TaskRow};
 
 use super::programs::Invocation;
@@ -30,6 +32,9 @@ use crate::workspace::{counted, shown};
 use download::Contents;
 use merge::{Lists, Merged, Target, merge};
 use pattern::Pattern;
+
+const NO_RAW_PROFILES: &str =
+    "WARNING no coverage came back: the programs must be built for it, and workers need a current muster";
 
 /// The files that a command wants, and the workers that may have them.
 #[derive(Debug, Default)]
@@ -61,16 +66,26 @@ impl Fetch {
     }
 
     /// For a command that submits the run: adds the project's settings, and the paths that the tests were told to write.
+    /// With `has_profiles`, it also adds LLVM's files of coverage.
     ///
     /// # Errors
     /// A usage error if the settings are invalid.
-    pub(crate) fn submit(&mut self, place: &ProjectDir, written: &[PathBuf]) -> Result<(), Failure> {
+    pub(crate) fn submit(
+        &mut self,
+        place: &ProjectDir,
+        written: &[PathBuf],
+        has_profiles: bool,
+    ) -> Result<(), Failure> {
         let config = muster_frameworks::workspace::read(&place.root.join(CONFIG));
         for text in config.map_err(|error| Failure::usage(error.to_string()))?.fetch {
             self.wanted.push(parse(place, &place.root, &format!("{CONFIG}: workspace.fetch:"), text.as_ref())?);
         }
         self.wanted.extend(written.iter().filter_map(|path| Pattern::literal(&place.root, path)));
-        self.is_chosen |= !written.is_empty();
+        if has_profiles {
+            let everywhere = format!("**/*.{}", raw_profiles::EXTENSION);
+            self.wanted.push(parse(place, &place.root, raw_profiles::VARIABLE, everywhere.as_ref())?);
+        }
+        self.is_chosen |= has_profiles || !written.is_empty();
         self.submits = true;
         Ok(())
     }
@@ -129,18 +144,24 @@ impl Fetch {
         if !done.is_empty() {
             reports.tell(Event::Say(&format!("updated {} from the workers: {}", counted(done.len()), names(&done))));
         }
+        let mut paths = lists.values().flatten().map(|entry| Path::new(OsStr::from_bytes(&entry.path)));
+        if raw_profiles::are_wanted(runner) && !lists.is_empty() && !paths.any(raw_profiles::is_one) {
+            reports.tell(Event::Say(NO_RAW_PROFILES));
+        }
         troubles.extend((!failed.is_empty()).then(|| format!("cannot fetch {}", resolve::some(failed.into_iter()))));
         troubles.extend(self.explain(context, &run.run_id, runner, &merged, reports));
         troubles
     }
 
-    fn target<'a>(&'a self, root: &'a Path, run: &RunSummary) -> Target<'a> {
+    fn target<'a>(&'a self, root: &'a Path, run: &'a RunSummary) -> Target<'a> {
         let profile = run.options.as_ref().and_then(|options| {
             Invocation::of(options.runner.as_ref()?)?.profile(Path::new(OsStr::from_bytes(&options.cwd)))
         });
+        let runner = run.options.as_ref().and_then(|options| options.runner.as_ref());
+        let raw_profiles_of = runner.is_some_and(raw_profiles::are_wanted).then_some(run.run_id.as_str());
         let opened_at = SystemTime::UNIX_EPOCH + Duration::from_millis(run.opened_wall_ms);
         let (listing, copied_at) = (self.listing.clone(), self.sent_at.unwrap_or(opened_at));
-        Target { root, wanted: &self.wanted, profile, listing, copied_at, joined_at: self.joined_at }
+        Target { root, wanted: &self.wanted, profile, raw_profiles_of, listing, copied_at, joined_at: self.joined_at }
     }
 
     /// Also returns a line for each worker without a list.
@@ -170,7 +191,10 @@ impl Fetch {
         let again = format!("{attach} --fetch {}", way_to_root(&context.place));
         if !unasked.is_empty() {
             let (count, names) = (counted(unasked.len()), names(unasked));
-            if !self.is_chosen && !runner.writes.is_empty() {
+            let may_lack = |option: &String| {
+                option != raw_profiles::VARIABLE || unasked.iter().any(|path| raw_profiles::is_one(path))
+            };
+            if !self.is_chosen && runner.writes.iter().any(may_lack) {
                 let options = sanitise::line(&runner.writes.join(", ")).into_owned();
                 troubles
                     .push(format!("the files for {options} are still on the workers: {names}; fetch them: {again}"));
