@@ -27,7 +27,10 @@ fn lost_log_changes_no_result() {
         for options in ["--slots 1", "--isolate split", "--isolate process"] {
             let words: Vec<&str> = options.split(' ').chain(["--", "--test", "one"]).collect();
             let done = project.run(&words).exits(1).says("5 selected = 2 passed + 1 skipped + 2 failed");
-            done.says("failed: reason of c").does_not_say("RETRY");
+            let done = done.says("failed: reason of c").does_not_say("RETRY");
+            if (takes, options) == (CLOSES, "--slots 1") {
+                done.says("this test program ran twice");
+            }
             std::fs::remove_dir(project.sandbox.path("ran")).expect("`a` has made it");
         }
     }

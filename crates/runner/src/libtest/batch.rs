@@ -231,7 +231,7 @@ impl<'a> BatchProcess<'a> {
             let mut rest = std::mem::take(self.waiting);
             rest.values().try_for_each(|item| self.begin(runner, item))?;
             rest.extend(self.ended.drain(..).map(|ended| (ended.item.name().to_owned(), ended.item)));
-            return plain::report(runner, rest, end, printed.start).map(|()| Over::Whole);
+            return plain::report(runner, rest, end, printed.start, None).map(|()| Over::Whole);
         }
         self.tell_ended(runner, end, printed.start, printed.end)?;
         Ok(if self.call.all { Over::Refused } else { Over::WithoutLog })

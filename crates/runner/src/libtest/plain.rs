@@ -8,11 +8,14 @@ use std::path::Path;
 use muster_frameworks::cargo::harness_words::Words;
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
-use super::results::{add_output, bytes_of, failure, spoilt};
+use super::results::{add_notice, add_output, bytes_of, failure, spoilt};
 use super::sections::{self, Wanted};
 use crate::child::{End, Process};
 use crate::process_end::ended_with;
 use crate::runner::Runner;
+
+const REPEATED: &[u8] =
+    b"muster: this test program ran twice, because a test refused the option --logfile or closed that file\n";
 
 /// Returns true if the output complains about muster's option. The harness itself only calls it deprecated.
 pub(super) fn is_needed(printed: &[u8]) -> bool {
@@ -79,11 +82,17 @@ pub(super) fn execute(
         // The keeper has killed the process and knows the reason.
         return Ok(());
     }
-    report(runner, waiting, end, from)
+    report(runner, waiting, end, from, Some(REPEATED))
 }
 
-/// Reports `waiting` by what their process has printed since `from`.
-pub(super) fn report(runner: &mut Runner, mut waiting: BTreeMap<String, Item>, end: End, from: u64) -> io::Result<()> {
+/// Reports `waiting` by what their process has printed since `from`. The `notice` is shown with the first result.
+pub(super) fn report(
+    runner: &mut Runner,
+    mut waiting: BTreeMap<String, Item>,
+    end: End,
+    from: u64,
+    mut notice: Option<&[u8]>,
+) -> io::Result<()> {
     let until = runner.printed.bytes()?;
     let summary = Summary::read(runner.printed.part(from, until)?)?;
     let output_of = |name: &String| waiting.get_key_value(name).map(|(name, item)| (&**name, Path::new(&item.output)));
@@ -95,7 +104,7 @@ pub(super) fn report(runner: &mut Runner, mut waiting: BTreeMap<String, Item>, e
     let failed: BTreeSet<String> = summary.failed.into_iter().collect();
     while let Some((name, item)) = waiting.pop_first() {
         let of = |outcome| TestResult { token: item.token, outcome, ..TestResult::default() };
-        let result = if !summary.is_whole {
+        let mut result = if !summary.is_whole {
             add_output(&item, &runner.printed.last_since(from)?)?;
             ended_with(TestResult { output_bytes: bytes_of(&item), ..of(Outcome::Crashed) }, end)
         } else if failed.contains(&name) {
@@ -105,6 +114,9 @@ pub(super) fn report(runner: &mut Runner, mut waiting: BTreeMap<String, Item>, e
         } else {
             of(if summary.ignored.contains(&name) { Outcome::Skipped } else { Outcome::Passed })
         };
+        if let Some(notice) = notice.take() {
+            add_notice(&item, &mut result, notice);
+        }
         runner.ended(result)?;
     }
     runner.printed.account(until);

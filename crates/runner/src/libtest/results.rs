@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
 use muster_frameworks::parse::panic::{reason, returned_error};
-use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
+use muster_frameworks::runner_protocol::{Item, Outcome, SHOWN_FROM, TestResult};
 
 use crate::child::End;
 use crate::limits::PANIC_SEARCH_BYTES_MAX;
@@ -70,6 +70,13 @@ pub(super) fn bytes_of(item: &Item) -> u64 {
 /// Appends `bytes` to the output file of a test.
 pub(super) fn add_output(item: &Item, bytes: &[u8]) -> io::Result<()> {
     File::options().create(true).append(true).open(&item.output)?.write_all(bytes)
+}
+
+/// Appends a line of muster to the output of a test. It is printed even if the test has passed.
+pub(super) fn add_notice(item: &Item, result: &mut TestResult, notice: &[u8]) {
+    result.properties.push((SHOWN_FROM.to_owned(), bytes_of(item).to_string()));
+    result.output_lost |= add_output(item, notice).is_err();
+    result.output_bytes = bytes_of(item);
 }
 
 /// Returns the changed result of the last test, for a process that ended with an error although no test had failed.
