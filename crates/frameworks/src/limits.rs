@@ -20,6 +20,10 @@ const NAME_SUFFIX_BYTES_MAX: usize = 12;
 pub const CONFIG_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Files and directories that are checked to find one with tests.
 pub const DETECT_ENTRIES_MAX: usize = 20_000;
+/// The same if another framework will run anyway, and the search only gives a hint.
+pub const HINT_ENTRIES_MAX: usize = 500;
+/// Depth of that search, enough for `python/tests/test_a.py`.
+pub const HINT_DEPTH_MAX: usize = 3;
 /// Longest wait for an interpreter to report its version.
 pub const INTERPRETER_ANSWER_MAX: Duration = Duration::from_secs(30);
 /// Bytes that are read of the interpreter's answer.

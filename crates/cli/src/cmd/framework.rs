@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use muster_frameworks::adapter::{self, Adapter, CONFIG};
+use muster_frameworks::pytest::detect::Search;
 use muster_frameworks::{Framework, cargo, go, pytest};
 
 use super::programs::adapter::{self as programs_adapter, adapters};
@@ -75,11 +76,13 @@ pub(super) fn choose(args: &RunArgs, place: &ProjectDir) -> Result<(Chosen, Opti
         };
     }
     if is_for_pytest(args) {
-        return only(find_pytest(args, place));
+        return only(find_pytest(args, place, Search::Full));
     }
     let (mut found, mut looked) = (Vec::new(), Vec::new());
-    let own = [find_cargo(args, place), find_go(args, place), find_pytest(args, place)];
-    for one in own.into_iter().chain(adapters.iter().map(|adapter| find_adapter(adapter, args, place))) {
+    let built = [find_cargo(args, place), find_go(args, place)];
+    let adapted: Vec<_> = adapters.iter().map(|adapter| find_adapter(adapter, args, place)).collect();
+    let search = if built.iter().chain(&adapted).flatten().any(|one| one.sure) { Search::Quick } else { Search::Full };
+    for one in built.into_iter().chain([find_pytest(args, place, search)]).chain(adapted) {
         match one {
             Ok(one) => found.push(one),
             Err(lines) => looked.extend(lines),
@@ -147,8 +150,8 @@ fn sent(mark: PathBuf, place: &ProjectDir) -> Result<PathBuf, Vec<String>> {
     Err(vec![format!("{mark} exists, but workers get only {root}: run muster in the directory of that file")])
 }
 
-fn find_pytest(args: &RunArgs, place: &ProjectDir) -> Result<Found, Vec<String>> {
-    let evidence = pytest::detect::detect(&place.cwd, &place.root, &args.paths)?;
+fn find_pytest(args: &RunArgs, place: &ProjectDir, search: Search) -> Result<Found, Vec<String>> {
+    let evidence = pytest::detect::detect(&place.cwd, &place.root, &args.paths, search)?;
     let pytest::detect::Evidence { why, sure, at } = evidence;
     Ok(Found { name: Framework::Pytest.name().to_owned(), why, sure, at, chosen: Chosen::Pytest })
 }
@@ -253,6 +256,25 @@ mod tests {
             std::fs::write(cwd.join("test_a.py"), "").expect("writable");
             assert_eq!(chosen(), Chosen::Pytest);
         }
+    }
+
+    #[test]
+    fn deep_python_tests_are_only_sought_if_they_could_run() {
+        use clap::Parser;
+        let crate::args::Command::Run(args) = crate::args::Cli::parse_from(["muster", "run"]).command else {
+            panic!("another command")
+        };
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut place = ProjectDir::find(None).expect("a working directory");
+        (place.cwd, place.root) = (dir.path().to_owned(), dir.path().to_owned());
+        std::fs::create_dir_all(dir.path().join("a/b/c")).expect("writable");
+        let after = |name: &str| {
+            std::fs::write(dir.path().join(name), "").expect("writable");
+            choose(&args, &place).expect("found")
+        };
+        assert_eq!(after("a/b/c/test_a.py").0, Chosen::Pytest);
+        assert_eq!(after("go.mod").1, None);
+        assert!(after("a/b/test_b.py").1.is_some_and(|note| note.contains("test_b.py")));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use ignore::WalkBuilder;
 use muster_input::{Document, text};
 
-use crate::limits::{CONFIG_FILE_BYTES_MAX, DETECT_ENTRIES_MAX};
+use crate::limits::{CONFIG_FILE_BYTES_MAX, DETECT_ENTRIES_MAX, HINT_DEPTH_MAX, HINT_ENTRIES_MAX};
 
 /// Configuration files of pytest itself. They count with any content.
 const OWN_FILES: [&str; 4] = ["pytest.toml", ".pytest.toml", "pytest.ini", ".pytest.ini"];
@@ -35,11 +35,20 @@ pub struct Evidence {
     pub at: PathBuf,
 }
 
+/// How far to look for files that are named like tests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Search {
+    /// Such files decide whether pytest runs.
+    Full,
+    /// Another framework runs anyway. A full search would delay each run in a large repository.
+    Quick,
+}
+
 /// Searches for pytest around `cwd`, up to `root`, and at the given paths. Returns the evidence for it.
 ///
 /// # Errors
 /// Lists what was searched without success, one line each.
-pub fn detect(cwd: &Path, root: &Path, paths: &[OsString]) -> Result<Evidence, Vec<String>> {
+pub fn detect(cwd: &Path, root: &Path, paths: &[OsString], search: Search) -> Result<Evidence, Vec<String>> {
     if let Some(why) = paths.iter().find_map(|path| asked_for(cwd, path)) {
         return Ok(Evidence { why, sure: true, at: cwd.to_owned() });
     }
@@ -51,7 +60,7 @@ pub fn detect(cwd: &Path, root: &Path, paths: &[OsString]) -> Result<Evidence, V
     } else {
         paths.iter().map(|path| cwd.join(file_of(path))).collect()
     };
-    if let Some(why) = roots.iter().find_map(|dir| test_file_in(dir)) {
+    if let Some(why) = roots.iter().find_map(|dir| test_file_in(dir, search)) {
         return Ok(Evidence { why, sure: false, at: cwd.to_owned() });
     }
     Err(looked_for(cwd, root, paths))
@@ -156,9 +165,13 @@ fn is_test_file(name: &str) -> bool {
 }
 
 /// Returns the first test file below `dir`. Hidden and ignored directories are skipped.
-fn test_file_in(dir: &Path) -> Option<String> {
-    let walk = WalkBuilder::new(dir).require_git(false).sort_by_file_name(Ord::cmp).build();
-    let found = walk.take(DETECT_ENTRIES_MAX).filter_map(Result::ok).find(|entry| {
+fn test_file_in(dir: &Path, search: Search) -> Option<String> {
+    let (entries_max, depth_max) = match search {
+        Search::Full => (DETECT_ENTRIES_MAX, None),
+        Search::Quick => (HINT_ENTRIES_MAX, Some(HINT_DEPTH_MAX)),
+    };
+    let walk = WalkBuilder::new(dir).require_git(false).max_depth(depth_max).sort_by_file_name(Ord::cmp).build();
+    let found = walk.take(entries_max).filter_map(Result::ok).find(|entry| {
         let name = entry.file_name().to_str();
         entry.file_type().is_some_and(|kind| kind.is_file()) && name.is_some_and(is_test_file)
     });
@@ -185,7 +198,7 @@ mod tests {
         std::fs::create_dir_all(&cwd).expect("writable");
         let paths: Vec<OsString> = paths.iter().map(OsString::from).collect();
         let root = dir.path().display().to_string();
-        detect(&cwd, dir.path(), &paths).map(|found| found.why.replace(&root, "ROOT"))
+        detect(&cwd, dir.path(), &paths, Search::Full).map(|found| found.why.replace(&root, "ROOT"))
     }
 
     #[test]
@@ -251,6 +264,6 @@ mod tests {
         let dir = project(&[("pytest.ini", "")]);
         let root = dir.path().join("inner");
         std::fs::create_dir(&root).expect("writable");
-        assert!(detect(&root, &root, &[]).is_err());
+        assert!(detect(&root, &root, &[], Search::Full).is_err());
     }
 }
