@@ -121,6 +121,7 @@ class Journal:
         self.config = config
         self.path = os.path.join(directory, f"{runner}{SUFFIX}") if directory else ""
         self.lists_xfails = not set(getattr(config.option, "reportchars", None) or "").isdisjoint("aAxX")
+        self.lists_xfails |= getattr(config.option, "xfail_tb", False)
         self.all = wants_all(config) if all_wanted is None else all_wanted
         self.registries = beside.registries(config) if self.all else []
         self.failing = Failing(directory, names_known_to_fail(config))

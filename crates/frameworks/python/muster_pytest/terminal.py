@@ -126,7 +126,6 @@ def silence(config, path):
 MUSTERS = (
     "summary_errors",
     "summary_failures",
-    "summary_xfailures",
     "summary_passes",
     "summary_xpasses",
     "summary_stats",

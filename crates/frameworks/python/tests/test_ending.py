@@ -210,3 +210,10 @@ def test_expected_failures_are_listed_on_request(suite, keeper, option, listed):
     suite(test_a=f"import pytest\n{marked}\ndef test_1(): assert False")
     keeper.run_all(option)
     assert [line.split()[0] for line in keeper.finish()[1].splitlines() if "test_a.py" in line] == listed
+
+
+@pytest.mark.parametrize("options", [[], ["--xfail-tb"]])
+def test_tracebacks_of_expected_failures_are_shown_on_request(suite, keeper, options):
+    suite(test_a="import pytest\n@pytest.mark.xfail\ndef test_0(): raise KeyError('known')")
+    keeper.run_all(*options)
+    assert keeper.finish()[1].count("KeyError: 'known'") == len(options)
