@@ -8,6 +8,7 @@ mod inner_harness;
 mod large;
 mod mimic;
 mod output;
+mod runners;
 mod settings;
 
 use std::collections::BTreeMap;

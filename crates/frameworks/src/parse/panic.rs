@@ -48,7 +48,7 @@ pub fn reason(output: &[u8]) -> Option<Panic> {
         let mut lines = output[from..].split(|byte| *byte == b'\n').map(without_colours);
         lines.find_map(|line| place(line.trim_ascii().strip_prefix(mark)?))
     };
-    let Some(panic) = fatal_panic(output) else {
+    let Some(panic) = fatal_panic(output).or_else(|| panic_in_wasm(output)) else {
         let (file, line) = after(find(output, EXPECT.as_bytes())?, b"--> ")?;
         return Some(Panic { message: EXPECT.to_owned(), file, line });
     };
@@ -57,6 +57,14 @@ pub fn reason(output: &[u8]) -> Option<Panic> {
         Some((file, line)) => Panic { file, line, ..panic },
         None => panic,
     })
+}
+
+/// Parses the form of wasm-bindgen-test: it names no thread, may be indented, and ends at the stack of JavaScript.
+fn panic_in_wasm(output: &[u8]) -> Option<Panic> {
+    let mut lines = output.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    let (file, line) = lines.find_map(|line| place(line.strip_circumfix(b"panicked at ", b":")?))?;
+    let message = joined(lines.take(CASE_MESSAGE_LINES_MAX).take_while(|line| *line != b"Stack:"));
+    Some(Panic { message, file, line })
 }
 
 /// Returns the error that a test has returned, with its causes. The harness prints it after all output of the test.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::mimic_log::{reason_in, without_kind};
-use super::{not_here, results};
+use super::{not_here, plain, results};
 use crate::child::{End, Process};
 use crate::limits::{TAIL_BYTES_MAX, TRIM_BYTES_MAX};
 use crate::runner::Runner;
@@ -168,6 +168,9 @@ fn result(item: &Item, end: End, judged: Judged) -> TestResult {
         (Judged::BySummary, Some(0)) if summary.starts_with("ok. 0 passed") => {
             return not_here(item, "its program has no such test: was it rebuilt?");
         }
+        (Judged::BySummary, Some(0)) if summary.is_empty() && !has_begun(item) => {
+            return results::left_out(item, printed.as_bytes());
+        }
         (Judged::BySummary, Some(_)) if !summary.starts_with("FAILED") => Outcome::Crashed,
         (_, Some(_)) => Outcome::Failed,
     };
@@ -180,6 +183,11 @@ fn result(item: &Item, end: End, judged: Judged) -> TestResult {
         (result.exit_code, result.signal, result.core_dumped) = (end.code, end.signal, end.core_dumped);
     }
     result
+}
+
+/// Returns false only if it is certain that no harness has announced the test.
+fn has_begun(item: &Item) -> bool {
+    results::bytes_of(item) > TAIL_BYTES_MAX || tail_of(&item.output).map_or(true, |all| plain::has_begun(&all))
 }
 
 /// Calls [`trim`] if possible. Returns the size of the output.

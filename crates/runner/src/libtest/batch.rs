@@ -177,17 +177,23 @@ impl<'a> BatchProcess<'a> {
         let tail_from = from.max(until.saturating_sub(TAIL_BYTES_MAX));
         let tail = self.tail(runner, tail_from, until)?;
         if !self.heard && end.code.is_some() && holds(&tail, "Unrecognized option: 'logfile'") {
-            return Ok(Over::WithoutLog);
+            return self.one_by_one();
         }
         let has_failed = !self.waiting.is_empty() || self.ended.iter().any(|ended| ended.failed);
-        if self.call.all && has_failed && end.code.is_some() && plain::is_needed(&tail) {
+        let is_refused = has_failed && end.code.is_some() && plain::is_needed(&tail);
+        let has_run_tests = self.heard || plain::has_begun(&tail);
+        if is_refused && !has_run_tests && !self.call.all {
+            // A runner with its own options, such as that of wasm-bindgen.
+            return self.one_by_one();
+        }
+        if is_refused && self.call.all {
             self.waiting.extend(self.ended.drain(..).map(|ended| (ended.item.name().to_owned(), ended.item)));
             self.last.take().map_or(Ok(()), |last| runner.ended(last))?;
-            return Ok(Over::Refused);
+            return Ok(Over::Refused { has_run_tests });
         }
         let is_log_short = !self.waiting.is_empty() && matches!(end.code, Some(0 | EXIT_FAILED));
         if let Some(lost) = is_log_short.then(|| lost_log::detect(&tail, self.waiting.keys())).flatten() {
-            return self.without_log(runner, lost, end, from..until);
+            return self.without_log(runner, lost, end, from..until, has_run_tests);
         }
         if end.code == Some(0) && self.waiting.is_empty() && ends_well(&tail) {
             // These entries came from children that tests have started with their own arguments.
@@ -226,7 +232,14 @@ impl<'a> BatchProcess<'a> {
         Ok(Over::Whole)
     }
 
-    fn without_log(mut self, runner: &mut Runner, lost: LostLog, end: End, printed: Range<u64>) -> io::Result<Over> {
+    fn without_log(
+        mut self,
+        runner: &mut Runner,
+        lost: LostLog,
+        end: End,
+        printed: Range<u64>,
+        has_run_tests: bool,
+    ) -> io::Result<Over> {
         if lost == LostLog::Finished && !self.alone {
             let mut rest = std::mem::take(self.waiting);
             rest.values().try_for_each(|item| self.begin(runner, item))?;
@@ -234,7 +247,15 @@ impl<'a> BatchProcess<'a> {
             return plain::report(runner, rest, end, printed.start, None).map(|()| Over::Whole);
         }
         self.tell_ended(runner, end, printed.start, printed.end)?;
-        Ok(if self.call.all { Over::Refused } else { Over::WithoutLog })
+        if self.call.all { Ok(Over::Refused { has_run_tests }) } else { self.one_by_one() }
+    }
+
+    /// Lets each test run without a log. The complaint about the log must not stay in the output of a single test.
+    fn one_by_one(&self) -> io::Result<Over> {
+        for item in self.waiting.values().filter(|_| self.alone) {
+            File::create(&item.output)?;
+        }
+        Ok(Over::WithoutLog)
     }
 
     /// Returns true if the harness has announced fewer tests than it was asked for.

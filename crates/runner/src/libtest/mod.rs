@@ -59,8 +59,8 @@ enum Over {
     Whole,
     /// The harness of the program writes no log, or a test takes it away.
     WithoutLog,
-    /// Tests have refused muster's arguments, or closed the log. The whole program must run again without them.
-    Refused,
+    /// The program has refused muster's arguments, or closed the log. All of it must run again without them.
+    Refused { has_run_tests: bool },
     /// The keeper has killed the process. It also decides about the tests without a result.
     Stopped,
 }
@@ -98,7 +98,9 @@ impl Libtest {
             match course.run(runner, log)? {
                 Over::Whole => {}
                 Over::WithoutLog => drop(self.without_log.insert(program.name.clone())),
-                Over::Refused => return plain::execute(runner, &call.program, call.threads, waiting, &mut begun),
+                Over::Refused { has_run_tests } => {
+                    return plain::execute(runner, &call, waiting, &mut begun, has_run_tests);
+                }
                 Over::Stopped => return Ok(()),
             }
             waiting.extend(rest);

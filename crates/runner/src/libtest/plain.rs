@@ -1,4 +1,4 @@
-//! Runs a program whose tests refuse the arguments that muster adds, or close the descriptor of the log.
+//! Runs a program that refuses the arguments that muster adds, cannot open the log, or closes it.
 //! It gets only cargo's arguments. So there is no log, and all results come from the summary at its end.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,9 +6,12 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use muster_frameworks::cargo::harness_words::Words;
-use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
+use muster_frameworks::parse::libtest_text::announced_tests;
+use muster_frameworks::printable;
+use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
-use super::results::{add_notice, add_output, bytes_of, failure, spoilt};
+use super::call::Call;
+use super::results::{add_notice, add_output, bytes_of, failure, left_out, spoilt};
 use super::sections::{self, Wanted};
 use crate::child::{End, Process};
 use crate::process_end::ended_with;
@@ -22,12 +25,19 @@ pub(super) fn is_needed(printed: &[u8]) -> bool {
     String::from_utf8_lossy(printed).lines().any(|line| line.contains("--logfile") && !line.contains("deprecated"))
 }
 
+/// Returns true if a harness has announced its tests in this output.
+pub(super) fn has_begun(printed: &[u8]) -> bool {
+    printed.split(|byte| *byte == b'\n').any(|line| announced_tests(line).is_some())
+}
+
 /// Failed and ignored tests, as read from the output of the harness.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Summary {
     /// In the order in which they failed.
     failed: Vec<String>,
-    ignored: BTreeSet<String>,
+    /// With their reasons.
+    ignored: BTreeMap<String, String>,
+    has_begun: bool,
     is_whole: bool,
 }
 
@@ -39,6 +49,7 @@ impl Summary {
             let line = String::from_utf8_lossy(&line?).into_owned();
             // A test may print such lines too, but the harness has the last word.
             summary.is_whole = line.starts_with("test result: ") || (summary.is_whole && !line.starts_with("test "));
+            summary.has_begun |= has_begun(line.as_bytes());
             if line == "failures:" {
                 listed.clear();
             } else if line.starts_with("test result: ok") {
@@ -47,9 +58,11 @@ impl Summary {
                 listed.insert(name.to_owned());
             } else if let Some(name) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----")) {
                 sections.push(name.to_owned());
-            } else if let Some((name, _)) = line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... ignored"))
+            } else if let Some((name, why)) =
+                line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... ignored"))
             {
-                summary.ignored.insert(name.trim_end_matches(" - should panic").to_owned());
+                let why = why.strip_prefix(", ").unwrap_or_default();
+                summary.ignored.insert(name.trim_end_matches(" - should panic").to_owned(), why.to_owned());
             } else if line.starts_with("test result: FAILED") {
                 summary.failed = sections.drain(..).filter(|name| listed.remove(name)).collect();
                 summary.failed.extend(std::mem::take(&mut listed));
@@ -62,10 +75,10 @@ impl Summary {
 /// Runs all tests of the program, and reports those in `waiting`.
 pub(super) fn execute(
     runner: &mut Runner,
-    program: &Program,
-    threads: usize,
+    Call { program, threads, .. }: &Call,
     waiting: BTreeMap<String, Item>,
     begun: &mut BTreeSet<u64>,
+    has_run_tests: bool,
 ) -> io::Result<()> {
     let words = Words::read(&program.args);
     let args: Vec<&str> = words.selecting.iter().chain(&words.others).chain(&words.last).map(String::as_str).collect();
@@ -82,7 +95,7 @@ pub(super) fn execute(
         // The keeper has killed the process and knows the reason.
         return Ok(());
     }
-    report(runner, waiting, end, from, Some(REPEATED))
+    report(runner, waiting, end, from, has_run_tests.then_some(REPEATED))
 }
 
 /// Reports `waiting` by what their process has printed since `from`. The `notice` is shown with the first result.
@@ -101,18 +114,23 @@ pub(super) fn report(
     let silent = sections::silent(runner.printed.part(from, until)?, &failed)?;
     let wanted = Wanted { all: &BTreeSet::new(), failed: &failed, silent: &silent, passed: &[], in_turn: false };
     sections::split(runner.printed.part(from, until)?, wanted)?;
+    sections::split_indented(runner.printed.part(from, until)?, &failed)?;
     let failed: BTreeSet<String> = summary.failed.into_iter().collect();
     while let Some((name, item)) = waiting.pop_first() {
         let of = |outcome| TestResult { token: item.token, outcome, ..TestResult::default() };
-        let mut result = if !summary.is_whole {
+        let mut result = if !summary.has_begun && !summary.is_whole && end.code == Some(0) {
+            left_out(&item, &runner.printed.last_since(from)?)
+        } else if !summary.is_whole {
             add_output(&item, &runner.printed.last_since(from)?)?;
             ended_with(TestResult { output_bytes: bytes_of(&item), ..of(Outcome::Crashed) }, end)
         } else if failed.contains(&name) {
             failure(&item, "")
         } else if is_spoilt && waiting.is_empty() {
             spoilt(of(Outcome::Passed), end)
+        } else if let Some(why) = summary.ignored.get(&name) {
+            TestResult { message: printable(why.as_bytes()), ..of(Outcome::Skipped) }
         } else {
-            of(if summary.ignored.contains(&name) { Outcome::Skipped } else { Outcome::Passed })
+            of(Outcome::Passed)
         };
         if let Some(notice) = notice.take() {
             add_notice(&item, &mut result, notice);

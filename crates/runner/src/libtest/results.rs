@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
 use muster_frameworks::parse::panic::{reason, returned_error};
+use muster_frameworks::printable;
 use muster_frameworks::runner_protocol::{Item, Outcome, SHOWN_FROM, TestResult};
 
 use crate::child::End;
@@ -35,6 +36,13 @@ pub(super) fn failure(item: &Item, why: &str) -> TestResult {
         result.message = said(why, b"");
     }
     result
+}
+
+/// Returns the result of a test whose program has ended well before its harness began. A runner may skip it like that.
+pub(super) fn left_out(item: &Item, printed: &[u8]) -> TestResult {
+    let why = printed.trim_ascii().split(|byte| *byte == b'\n').next().filter(|line| !line.is_empty());
+    let message = why.map_or_else(|| "its program has ended before it ran a test".to_owned(), printable);
+    TestResult { token: item.token, outcome: Outcome::Skipped, message, ..TestResult::default() }
 }
 
 /// Returns the beginning and the end of an output.

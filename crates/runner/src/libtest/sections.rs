@@ -122,6 +122,21 @@ pub(super) fn split_uncaptured<'a>(
     files.close()
 }
 
+/// Does the same as [`split`] for wasm-bindgen-test. Its sections are indented, and headed `---- NAME output ----`.
+pub(super) fn split_indented<'a>(from: impl Read, failed: &[(&'a str, &'a Path)]) -> io::Result<()> {
+    let (mut lines, mut files) = (Lines::new(from)?, OutputFiles::new(failed.iter().copied()));
+    let mut section = None;
+    while let Some(line) = lines.next()? {
+        if let Some((name, text)) = section.zip(line.bytes.strip_prefix(b"    ")) {
+            files.add(name, text)?;
+        } else {
+            let name = line.bytes.strip_circumfix(b"---- ", b" output ----\n");
+            section = name.and_then(|name| files.name(str::from_utf8(name).ok()?));
+        }
+    }
+    files.close()
+}
+
 /// Reads lines, and looks one ahead. A line above the size limit comes in parts.
 struct Lines<R> {
     from: BufReader<R>,

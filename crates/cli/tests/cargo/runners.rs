@@ -1,0 +1,70 @@
+//! Runners of a target that cannot use muster's log: they have their own options, or their own file system.
+
+use std::os::unix::fs::PermissionsExt;
+
+use super::Project;
+
+/// Behaves like wasm-bindgen's runner, with the tests `a` (passes), `b` (fails) and `c` (ignored).
+const WASM: &str = r#"#!/bin/sh
+shift
+case $* in
+    *--logfile*) echo "error: unexpected argument '--logfile' found" >&2; exit 1;;
+    *--list*) printf '%s: test\n' a b c; exit;;
+esac
+[ -z "$ONLY_NODE" ] || { echo 'this suite needs a browser'; exit; }
+echo 'running 3 tests'
+case $1 in
+    a) printf 'test a ... ok\n\ntest result: ok. 1 passed; 0 failed; 0 ignored; 2 filtered out\n'; exit;;
+    c) printf 'test c ... ignored, later\n\ntest result: ok. 0 passed; 0 failed; 1 ignored; 2 filtered out\n'; exit;;
+    '') printf 'test c ... ignored, later\ntest a ... ok\n';;
+esac
+printf 'test b ... FAIL\n\nfailures:\n\n---- b output ----\n    error output:\n'
+printf '        %s\n' 'panicked at src/lib.rs:5:30:' 'reason of b' '' 'Stack:' 'at frame'
+printf '\nfailures:\n\n    b\n\ntest result: FAILED. 1 passed; 1 failed; 1 ignored; 0 filtered out\n\nError: Node failed\n'
+exit 1
+"#;
+/// Hides the log from the program, as a container or a virtual machine does.
+const CONTAINER: &str = r#"#!/bin/sh
+for word; do shift; [ "$last" = --logfile ] && word=/missing/log; last=$word; set -- "$@" "$word"; done
+exec "$@"
+"#;
+const TESTS: &str =
+    "#[test] fn a() {}\n#[test] fn b() { panic!(\"reason of b\") }\n#[test] #[ignore = \"later\"] fn c() {}\n";
+
+fn project(runner: &str) -> Project {
+    let project = Project::new("killers");
+    project.sandbox.write("tests/one.rs", TESTS);
+    project.sandbox.write(".cargo/config.toml", "target.'cfg(all())'.runner = './runner'");
+    let path = project.sandbox.write("runner", runner);
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
+    project
+}
+
+fn words(options: &str) -> Vec<&str> {
+    options.split(' ').chain(["--", "--test", "one"]).collect()
+}
+
+#[test]
+fn runner_without_the_log_gives_all_results() {
+    for runner in [WASM, CONTAINER] {
+        let project = project(runner);
+        for options in ["--slots 2", "--retries 1", "--isolate split", "--isolate process"] {
+            let done = project.run(&words(options)).exits(1).says("3 selected = 1 passed + 1 skipped + 1 failed");
+            let done = done.says("failed: reason of b").does_not_say("logfile").does_not_say("crashed");
+            if options == "--slots 2" {
+                done.says("1  later").does_not_say("Node failed");
+            }
+        }
+    }
+}
+
+#[test]
+fn runner_may_skip_a_whole_program() {
+    let project = project(WASM);
+    for options in ["--slots 2", "--isolate process"] {
+        let mut command = project.muster(&words(options));
+        command.env("ONLY_NODE", "1");
+        let done = project.sandbox.start_command("run", command).wait().exits(0);
+        done.says("3 selected = 0 passed + 3 skipped").says("this suite needs a browser");
+    }
+}
