@@ -71,6 +71,13 @@ impl Process {
 
     /// Like `end`, but also kills the process if it takes longer than `time_max`.
     pub(crate) fn end_within(&mut self, runner: &Runner, time_max: Option<Duration>) -> io::Result<End> {
+        let end = self.try_end(runner, time_max)?;
+        self.kill();
+        end.map_or_else(|| self.wait(), Ok)
+    }
+
+    /// Like `end`, but returns `None` if the process is still running after `time_max`.
+    pub(crate) fn try_end(&mut self, runner: &Runner, time_max: Option<Duration>) -> io::Result<Option<End>> {
         let until = time_max.map(|time_max| Instant::now() + time_max);
         loop {
             let left = until.map(|until| until.saturating_duration_since(Instant::now()));
@@ -80,10 +87,7 @@ impl Process {
                 PollFd::from_borrowed_fd(runner.link().fd(), PollFlags::RDHUP),
             ];
             match poll(&mut fds, left.as_ref()) {
-                Ok(0) => {
-                    self.kill();
-                    return self.wait();
-                }
+                Ok(0) => return Ok(None),
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -93,7 +97,7 @@ impl Process {
                 return Err(io::Error::other("the keeper has exited"));
             }
             if ended {
-                return self.wait();
+                return self.wait().map(Some);
             }
         }
     }

@@ -30,6 +30,8 @@ pub(crate) const PAST_CAPTURE_BYTES_MAX: u64 = 64 << 10;
 pub(crate) const LINE_BYTES_MAX: usize = 64 << 10;
 /// Time after which a failed test that runs again only for its output is killed. The keeper no longer limits its time.
 pub(crate) const AGAIN_MAX: Duration = Duration::from_secs(60);
+/// Time that a runner may take to start its browser or machine, before `--timeout` stops a program without a log.
+pub(crate) const HARNESS_START_MAX: Duration = Duration::from_mins(5);
 /// Maximum output size at which the harness's own lines are removed, for a test that is alone in its process.
 pub(crate) const TRIM_BYTES_MAX: u64 = 1 << 20;
 /// Size of accounted output after which its disk space is released.

@@ -35,3 +35,11 @@ fn lost_log_changes_no_result() {
         }
     }
 }
+
+#[test]
+fn failure_before_a_closed_log_counts_once() {
+    let project = project(CLOSES);
+    let tests = project.sandbox.read("tests/one.rs").replace("is_err()", "is_ok() && false").replace("panic!", "drop");
+    project.sandbox.write("tests/one.rs", tests);
+    project.run(&["--slots", "1", "--", "--test", "one"]).exits(1).says("5 selected = 3 passed + 1 skipped + 1 failed");
+}

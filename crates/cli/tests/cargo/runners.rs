@@ -68,3 +68,41 @@ fn runner_may_skip_a_whole_program() {
         done.says("3 selected = 0 passed + 3 skipped").says("this suite needs a browser");
     }
 }
+
+/// `b` needs `a`, and `c` does what is given. All together take longer than a time limit of 2 s.
+fn in_container(c: &str) -> Project {
+    let project = project(CONTAINER);
+    let tests = format!(
+        "static A: std::sync::OnceLock<()> = std::sync::OnceLock::new();\n\
+         fn work() {{ std::thread::sleep(std::time::Duration::from_millis(750)) }}\n\
+         #[test] fn a() {{ A.set(()).unwrap(); work() }}\n#[test] fn b() {{ work(); A.get().unwrap(); }}\n\
+         #[test] fn c() {{ work(); {c} }}\n#[test] fn d() {{ A.get().unwrap(); }}\n"
+    );
+    project.sandbox.write("tests/one.rs", tests);
+    project
+}
+
+#[test]
+fn without_a_log_each_test_has_its_own_time() {
+    in_container("").run(&words("--slots 1 --timeout 2s")).exits(0).says("4 selected = 4 passed");
+}
+
+#[test]
+fn without_a_log_only_the_guilty_test_is_blamed() {
+    for (c, result) in [("std::process::abort()", "crashed"), ("loop { std::thread::park() }", "timed_out")] {
+        let project = in_container(c);
+        project.run(&words("--slots 1 --timeout 2s")).exits(1);
+        let results: Vec<String> = project.ends().into_values().map(|end| end.result).collect();
+        assert_eq!(results, ["passed", "passed", result, "passed"]);
+    }
+}
+
+#[test]
+fn without_a_log_a_crash_that_needs_company_fails_the_run() {
+    let project = in_container("if A.get().is_some() { std::process::abort() }");
+    project.sandbox.write(
+        "tests/one.rs",
+        project.sandbox.read("tests/one.rs").replace("fn d() { A.get().unwrap(); }", "fn d() {}"),
+    );
+    project.run(&words("--slots 1")).exits(1).says("alone, each of them passes");
+}

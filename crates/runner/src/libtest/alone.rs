@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::mimic_log::{reason_in, without_kind};
-use super::{not_here, plain, results};
+use super::{not_here, results, summary};
 use crate::child::{End, Process};
 use crate::limits::{TAIL_BYTES_MAX, TRIM_BYTES_MAX};
 use crate::runner::Runner;
@@ -187,7 +187,7 @@ fn result(item: &Item, end: End, judged: Judged) -> TestResult {
 
 /// Returns false only if it is certain that no harness has announced the test.
 fn has_begun(item: &Item) -> bool {
-    results::bytes_of(item) > TAIL_BYTES_MAX || tail_of(&item.output).map_or(true, |all| plain::has_begun(&all))
+    results::bytes_of(item) > TAIL_BYTES_MAX || tail_of(&item.output).map_or(true, |all| summary::has_begun(&all))
 }
 
 /// Calls [`trim`] if possible. Returns the size of the output.

@@ -15,8 +15,10 @@ use super::call::{Call, Scope};
 use super::flight::{Flight, Since};
 use super::log::{Entry, Log};
 use super::lost_log::{self, LostLog};
+use super::plain::Cause;
 use super::results::{add_output, bytes_of, failure, said, spoilt};
 use super::sections::{self, Wanted};
+use super::summary;
 use super::{Over, alone, not_here, plain};
 use crate::child::{End, Process};
 use crate::limits::{PAST_CAPTURE_SHOWN_BYTES_MAX, TAIL_BYTES_MAX};
@@ -181,7 +183,7 @@ impl<'a> BatchProcess<'a> {
         }
         let has_failed = !self.waiting.is_empty() || self.ended.iter().any(|ended| ended.failed);
         let is_refused = has_failed && end.code.is_some() && plain::is_needed(&tail);
-        let has_run_tests = self.heard || plain::has_begun(&tail);
+        let has_run_tests = self.heard || summary::has_begun(&tail);
         if is_refused && !has_run_tests && !self.call.all {
             // A runner with its own options, such as that of wasm-bindgen.
             return self.one_by_one();
@@ -189,11 +191,13 @@ impl<'a> BatchProcess<'a> {
         if is_refused && self.call.all {
             self.waiting.extend(self.ended.drain(..).map(|ended| (ended.item.name().to_owned(), ended.item)));
             self.last.take().map_or(Ok(()), |last| runner.ended(last))?;
-            return Ok(Over::Refused { has_run_tests });
+            return Ok(Over::Refused(if has_run_tests { Cause::Test } else { Cause::Runner }));
         }
         let is_log_short = !self.waiting.is_empty() && matches!(end.code, Some(0 | EXIT_FAILED));
         if let Some(lost) = is_log_short.then(|| lost_log::detect(&tail, self.waiting.keys())).flatten() {
-            return self.without_log(runner, lost, end, from..until, has_run_tests);
+            let cause = if has_run_tests { Cause::Test } else { Cause::NoAccess };
+            let ended = plain::Ended { call: self.call, cause, end, printed: from..until, has_stalled: false };
+            return self.without_log(runner, lost, &ended);
         }
         if end.code == Some(0) && self.waiting.is_empty() && ends_well(&tail) {
             // These entries came from children that tests have started with their own arguments.
@@ -232,22 +236,17 @@ impl<'a> BatchProcess<'a> {
         Ok(Over::Whole)
     }
 
-    fn without_log(
-        mut self,
-        runner: &mut Runner,
-        lost: LostLog,
-        end: End,
-        printed: Range<u64>,
-        has_run_tests: bool,
-    ) -> io::Result<Over> {
+    fn without_log(mut self, runner: &mut Runner, lost: LostLog, ended: &plain::Ended<'_>) -> io::Result<Over> {
         if lost == LostLog::Finished && !self.alone {
             let mut rest = std::mem::take(self.waiting);
             rest.values().try_for_each(|item| self.begin(runner, item))?;
             rest.extend(self.ended.drain(..).map(|ended| (ended.item.name().to_owned(), ended.item)));
-            return plain::report(runner, rest, end, printed.start, None).map(|()| Over::Whole);
+            ended.report(runner, &mut rest, None)?;
+            *self.waiting = rest;
+            return Ok(Over::Whole);
         }
-        self.tell_ended(runner, end, printed.start, printed.end)?;
-        if self.call.all { Ok(Over::Refused { has_run_tests }) } else { self.one_by_one() }
+        self.tell_ended(runner, ended.end, ended.printed.start, ended.printed.end)?;
+        if self.alone { self.one_by_one() } else { Ok(Over::Refused(ended.cause)) }
     }
 
     /// Lets each test run without a log. The complaint about the log must not stay in the output of a single test.

@@ -29,6 +29,8 @@ pub(super) struct Call {
     /// The program as described, except for variables that the harness would obey instead of muster.
     pub(super) program: Program,
     pub(super) args: Vec<String>,
+    /// Arguments without muster's own options, for a program that cannot use them.
+    pub(super) plain_args: Vec<String>,
     /// Largest number of tests at once.
     pub(super) threads: usize,
     /// True if the output of passing tests is wanted.
@@ -62,6 +64,8 @@ impl Call {
             args.push("--exact".to_owned());
         }
         args.extend(words.others);
+        let own_threads = words.threads.iter().map(|threads| format!("--test-threads={threads}"));
+        let plain_args = args.iter().cloned().chain(own_threads).chain(last.iter().cloned()).collect();
         args.extend(["--logfile".to_owned(), log.to_string_lossy().into_owned()]);
         let scope = if no_capture && scope != Scope::Alone && names.len() == 1 { Scope::InTurn } else { scope };
         let threads = match scope {
@@ -90,7 +94,7 @@ impl Call {
             args.push(if uncaptured { "--nocapture" } else { "--show-output" }.to_owned());
         }
         args.extend(last);
-        Self { program, args, threads, shows_output, uncaptured, all }
+        Self { program, args, plain_args, threads, shows_output, uncaptured, all }
     }
 }
 
@@ -114,6 +118,13 @@ mod tests {
         assert_eq!((all.threads, all.shows_output), (4, false));
         let some = call(&["a"], &[], &["a2"], TOGETHER);
         assert_eq!(some.args, ["a2", "--exact", "--logfile", "/log", "--test-threads=4"]);
+    }
+
+    #[test]
+    fn plain_arguments_keep_the_users_threads() {
+        assert_eq!(call(&["a"], &[], &["a1", "a2"], TOGETHER).plain_args, ["a"]);
+        let some = call(&["a", "--test-threads", "1"], &[], &["a2"], TOGETHER);
+        assert_eq!(some.plain_args, ["a2", "--exact", "--test-threads=1"]);
     }
 
     #[test]

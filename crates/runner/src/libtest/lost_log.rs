@@ -35,7 +35,7 @@ fn is_summary(line: &str) -> bool {
 }
 
 /// Returns the name in `test NAME ... `, which may follow the output of another test.
-fn begun_test(line: &str) -> Option<&str> {
+pub(super) fn begun_test(line: &str) -> Option<&str> {
     Some(line.split_once(" ... ")?.0.trim_end_matches(" - should panic").rsplit_once("test ")?.1)
 }
 

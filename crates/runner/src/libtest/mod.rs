@@ -20,6 +20,8 @@ mod output_files;
 mod plain;
 mod results;
 mod sections;
+mod stalls;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod turns;
@@ -59,8 +61,8 @@ enum Over {
     Whole,
     /// The harness of the program writes no log, or a test takes it away.
     WithoutLog,
-    /// The program has refused muster's arguments, or closed the log. All of it must run again without them.
-    Refused { has_run_tests: bool },
+    /// The program has refused muster's arguments, or closed the log. Its tests must run again without them.
+    Refused(plain::Cause),
     /// The keeper has killed the process. It also decides about the tests without a result.
     Stopped,
 }
@@ -82,26 +84,34 @@ impl Libtest {
         let mut waiting = runner.by_name(items)?;
         // Tokens of tests that were reported as begun.
         let mut begun = BTreeSet::new();
-        while let Some((first, _)) = waiting.first_key_value() {
-            if self.without_log.contains(&program.name) {
-                let name = first.clone();
-                let Some(item) = waiting.remove(&name) else { continue };
-                alone::execute(runner, program, &item, &mut begun, alone::Judged::BySummary)?;
+        // Several tests may still share a process without a log, so only single ones rely on an earlier batch.
+        let (mut one_by_one, mut refused) = (alone && self.without_log.contains(&program.name), None);
+        while let Some(first) = waiting.first_entry() {
+            if one_by_one {
+                alone::execute(runner, program, &first.remove(), &mut begun, alone::Judged::BySummary)?;
                 continue;
             }
             let rest = split_off_later(&mut waiting, program, alone, LIBTEST_NAMES_BYTES_MAX);
             let log = log_of(&mut self.log, runner)?;
             let names: Vec<&str> = waiting.keys().map(String::as_str).collect();
             let call = Call::new(program, &names, scope, log.path());
-            let printed_bytes = runner.printed.bytes()?;
-            let course = BatchProcess::new(&call, scope, self.again_max, &mut waiting, &mut begun, printed_bytes);
-            match course.run(runner, log)? {
-                Over::Whole => {}
-                Over::WithoutLog => drop(self.without_log.insert(program.name.clone())),
-                Over::Refused { has_run_tests } => {
-                    return plain::execute(runner, &call, waiting, &mut begun, has_run_tests);
+            if refused.is_none() {
+                let printed_bytes = runner.printed.bytes()?;
+                let course = BatchProcess::new(&call, scope, self.again_max, &mut waiting, &mut begun, printed_bytes);
+                match course.run(runner, log)? {
+                    Over::Whole => {}
+                    Over::WithoutLog => {
+                        self.without_log.insert(program.name.clone());
+                        one_by_one = true;
+                    }
+                    Over::Refused(cause) => refused = Some(cause),
+                    Over::Stopped => return Ok(()),
                 }
-                Over::Stopped => return Ok(()),
+            }
+            if let Some(cause) = refused
+                && plain::execute(runner, &call, cause, &mut waiting, &mut begun)?.is_break()
+            {
+                return Ok(());
             }
             waiting.extend(rest);
         }

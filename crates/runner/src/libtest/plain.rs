@@ -1,142 +1,178 @@
 //! Runs a program that refuses the arguments that muster adds, cannot open the log, or closes it.
-//! It gets only cargo's arguments. So there is no log, and all results come from the summary at its end.
+//! All results then come from what the harness prints.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufRead, BufReader, Read};
+use std::io;
+use std::ops::{ControlFlow, Range};
 use std::path::Path;
+use std::time::Duration;
 
-use muster_frameworks::cargo::harness_words::Words;
-use muster_frameworks::parse::libtest_text::announced_tests;
 use muster_frameworks::printable;
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
+use super::alone::{self, Judged};
 use super::call::Call;
-use super::results::{add_notice, add_output, bytes_of, failure, left_out, spoilt};
+use super::results::{add_notice, failure, left_out, spoilt};
 use super::sections::{self, Wanted};
+use super::stalls;
+use super::summary::Summary;
 use crate::child::{End, Process};
-use crate::process_end::ended_with;
+use crate::limits::AGAIN_MAX;
+use crate::process_end::suspect;
 use crate::runner::Runner;
+use crate::unrunnable::not_here;
 
 const REPEATED: &[u8] =
     b"muster: this test program ran twice, because a test refused the option --logfile or closed that file\n";
+/// Completes the message `its program ended with`.
+const STALLED: &str = "a hang";
+const THREADS: &str = "--test-threads=";
+
+/// Reason why a program runs without a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The target's runner has its own options, as that of wasm-bindgen does. The order of its tests is unknown.
+    Runner,
+    /// The harness cannot open the log, as in a container.
+    NoAccess,
+    /// A test has refused the option, or closed the log.
+    Test,
+}
 
 /// Returns true if the output complains about muster's option. The harness itself only calls it deprecated.
 pub(super) fn is_needed(printed: &[u8]) -> bool {
     String::from_utf8_lossy(printed).lines().any(|line| line.contains("--logfile") && !line.contains("deprecated"))
 }
 
-/// Returns true if a harness has announced its tests in this output.
-pub(super) fn has_begun(printed: &[u8]) -> bool {
-    printed.split(|byte| *byte == b'\n').any(|line| announced_tests(line).is_some())
+/// A process without a log that has ended.
+pub(super) struct Ended<'a> {
+    pub(super) call: &'a Call,
+    pub(super) cause: Cause,
+    pub(super) end: End,
+    /// Place of its output.
+    pub(super) printed: Range<u64>,
+    /// True if it was killed because no test had ended in time.
+    pub(super) has_stalled: bool,
 }
 
-/// Failed and ignored tests, as read from the output of the harness.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Summary {
-    /// In the order in which they failed.
-    failed: Vec<String>,
-    /// With their reasons.
-    ignored: BTreeMap<String, String>,
-    has_begun: bool,
-    is_whole: bool,
-}
-
-impl Summary {
-    fn read(printed: impl Read) -> io::Result<Self> {
-        let mut summary = Self::default();
-        let (mut sections, mut listed) = (Vec::new(), BTreeSet::new());
-        for line in BufReader::new(printed).split(b'\n') {
-            let line = String::from_utf8_lossy(&line?).into_owned();
-            // A test may print such lines too, but the harness has the last word.
-            summary.is_whole = line.starts_with("test result: ") || (summary.is_whole && !line.starts_with("test "));
-            summary.has_begun |= has_begun(line.as_bytes());
-            if line == "failures:" {
-                listed.clear();
-            } else if line.starts_with("test result: ok") {
-                summary.failed.clear();
-            } else if let Some(name) = line.strip_prefix("    ").filter(|name| !name.contains(' ')) {
-                listed.insert(name.to_owned());
-            } else if let Some(name) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----")) {
-                sections.push(name.to_owned());
-            } else if let Some((name, why)) =
-                line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... ignored"))
-            {
-                let why = why.strip_prefix(", ").unwrap_or_default();
-                summary.ignored.insert(name.trim_end_matches(" - should panic").to_owned(), why.to_owned());
-            } else if line.starts_with("test result: FAILED") {
-                summary.failed = sections.drain(..).filter(|name| listed.remove(name)).collect();
-                summary.failed.extend(std::mem::take(&mut listed));
-            }
-        }
-        Ok(summary)
-    }
-}
-
-/// Runs all tests of the program, and reports those in `waiting`.
+/// Runs the tests of `call`. Those that have not begun stay in `waiting`. Breaks if the keeper has stopped the process.
 pub(super) fn execute(
     runner: &mut Runner,
-    Call { program, threads, .. }: &Call,
-    waiting: BTreeMap<String, Item>,
+    call: &Call,
+    cause: Cause,
+    waiting: &mut BTreeMap<String, Item>,
     begun: &mut BTreeSet<u64>,
-    has_run_tests: bool,
-) -> io::Result<()> {
-    let words = Words::read(&program.args);
-    let args: Vec<&str> = words.selecting.iter().chain(&words.others).chain(&words.last).map(String::as_str).collect();
-    let mut program = program.clone();
-    program.env.push(("RUST_TEST_THREADS".to_owned(), threads.to_string()));
-    for item in waiting.values().filter(|item| begun.insert(item.token)) {
-        runner.begins(item.token)?;
+) -> io::Result<ControlFlow<()>> {
+    for &Item { token, .. } in waiting.values() {
+        if begun.insert(token) {
+            runner.begins(token)?;
+        }
+        // The keeper would count the time of all tests against each of them.
+        runner.ended(TestResult { token, outcome: Outcome::Suspect, more: true, ..TestResult::default() })?;
     }
     runner.flush()?;
     let from = runner.printed.bytes()?;
     runner.printed.account(from);
-    let end = Process::start(&program, &args, None, runner.printed.pipe()?)?.end(runner)?;
+    let mut process = start(runner, call, cause)?;
+    let in_time = match waiting.values().map(|item| item.timeout_ms).max().filter(|ms| *ms > 0) {
+        Some(limit_ms) => stalls::wait(runner, &mut process, from, Duration::from_millis(limit_ms))?,
+        None => Some(process.end(runner)?),
+    };
+    process.kill();
+    let end = in_time.map_or_else(|| process.wait(), Ok)?;
     if end.signal > 0 && runner.is_told()? {
         // The keeper has killed the process and knows the reason.
-        return Ok(());
+        return Ok(ControlFlow::Break(()));
     }
-    report(runner, waiting, end, from, has_run_tests.then_some(REPEATED))
+    let ended = Ended { call, cause, end, printed: from..runner.printed.bytes()?, has_stalled: in_time.is_none() };
+    ended.report(runner, waiting, (cause == Cause::Test).then_some(REPEATED)).map(ControlFlow::Continue)
 }
 
-/// Reports `waiting` by what their process has printed since `from`. The `notice` is shown with the first result.
-pub(super) fn report(
-    runner: &mut Runner,
-    mut waiting: BTreeMap<String, Item>,
-    end: End,
-    from: u64,
-    mut notice: Option<&[u8]>,
-) -> io::Result<()> {
-    let until = runner.printed.bytes()?;
-    let summary = Summary::read(runner.printed.part(from, until)?)?;
-    let output_of = |name: &String| waiting.get_key_value(name).map(|(name, item)| (&**name, Path::new(&item.output)));
-    let failed: Vec<(&str, &Path)> = summary.failed.iter().filter_map(output_of).collect();
-    let is_spoilt = failed.is_empty() && end.code != Some(0);
-    let silent = sections::silent(runner.printed.part(from, until)?, &failed)?;
-    let wanted = Wanted { all: &BTreeSet::new(), failed: &failed, silent: &silent, passed: &[], in_turn: false };
-    sections::split(runner.printed.part(from, until)?, wanted)?;
-    sections::split_indented(runner.printed.part(from, until)?, &failed)?;
-    let failed: BTreeSet<String> = summary.failed.into_iter().collect();
-    while let Some((name, item)) = waiting.pop_first() {
-        let of = |outcome| TestResult { token: item.token, outcome, ..TestResult::default() };
-        let mut result = if !summary.has_begun && !summary.is_whole && end.code == Some(0) {
-            left_out(&item, &runner.printed.last_since(from)?)
-        } else if !summary.is_whole {
-            add_output(&item, &runner.printed.last_since(from)?)?;
-            ended_with(TestResult { output_bytes: bytes_of(&item), ..of(Outcome::Crashed) }, end)
-        } else if failed.contains(&name) {
-            failure(&item, "")
-        } else if is_spoilt && waiting.is_empty() {
-            spoilt(of(Outcome::Passed), end)
-        } else if let Some(why) = summary.ignored.get(&name) {
-            TestResult { message: printable(why.as_bytes()), ..of(Outcome::Skipped) }
-        } else {
-            of(Outcome::Passed)
-        };
-        if let Some(notice) = notice.take() {
-            add_notice(&item, &mut result, notice);
+fn start(runner: &Runner, call: &Call, cause: Cause) -> io::Result<Process> {
+    let mut program = call.program.clone();
+    program.env.push(("RUST_TEST_THREADS".to_owned(), call.threads.to_string()));
+    // A container may not get the variable.
+    let needs_option = cause == Cause::NoAccess && !call.plain_args.iter().any(|word| word.starts_with(THREADS));
+    let option = needs_option.then(|| format!("{THREADS}{}", call.threads));
+    let args: Vec<&str> = option.iter().chain(&call.plain_args).map(String::as_str).collect();
+    Process::start(&program, &args, None, runner.printed.pipe()?)
+}
+
+impl Ended<'_> {
+    /// Reports the tests that have begun, and takes them from `waiting`. The `notice` is shown with the first result.
+    pub(super) fn report(
+        &self,
+        runner: &mut Runner,
+        waiting: &mut BTreeMap<String, Item>,
+        mut notice: Option<&[u8]>,
+    ) -> io::Result<()> {
+        let summary = Summary::read(runner.printed.part(self.printed.start, self.printed.end)?)?;
+        let failed = self.split_output(runner, &summary, waiting)?;
+        let is_left_out = summary.announced.is_none() && !summary.is_whole && self.end.code == Some(0);
+        let suspects = self.suspects(&summary, waiting);
+        let has_failed = |name: &String| !summary.is_whole && summary.has_passed.get(name) == Some(&false);
+        let is_explained = !summary.failed.is_empty() || !suspects.is_empty() || waiting.keys().any(has_failed);
+        let is_spoilt = !is_explained && !(summary.is_whole && self.end.code == Some(0));
+        let lacks_tests = summary.announced.is_some_and(|announced| announced < waiting.len());
+        let has_result = |name: &String, _: &mut Item| !summary.lacks(name) || suspects.contains(name);
+        let mut over: BTreeMap<String, Item> = waiting.extract_if(.., has_result).collect();
+        while let Some((name, item)) = over.pop_first() {
+            let of = |outcome| TestResult { token: item.token, outcome, ..TestResult::default() };
+            let mut result = if is_left_out {
+                left_out(&item, &runner.printed.last_since(self.printed.start)?)
+            } else if suspects.contains(&name) {
+                let result = suspect(of(Outcome::Suspect), self.end);
+                if self.has_stalled { TestResult { crash: STALLED.to_owned(), ..result } } else { result }
+            } else if failed.contains(&name) {
+                failure(&item, "")
+            } else if has_failed(&name) {
+                alone::failed_again(runner, &self.call.program, &item, Judged::BySummary, AGAIN_MAX)?
+            } else if is_spoilt && over.is_empty() {
+                spoilt(of(Outcome::Passed), self.end)
+            } else if let Some(why) = summary.ignored.get(&name) {
+                TestResult { message: printable(why.as_bytes()), ..of(Outcome::Skipped) }
+            } else if lacks_tests && !summary.has_passed.contains_key(&name) {
+                not_here(&item, format!("its program has no test {name}: was it rebuilt?"))
+            } else {
+                of(Outcome::Passed)
+            };
+            if let Some(notice) = notice.take_if(|_| result.outcome != Outcome::Suspect) {
+                add_notice(&item, &mut result, notice);
+            }
+            runner.ended(result)?;
         }
-        runner.ended(result)?;
+        runner.printed.account(self.printed.end);
+        if !summary.is_whole && !is_left_out {
+            waiting.extend(runner.program_died()?.into_iter().map(|item| (item.name().to_owned(), item)));
+        }
+        Ok(())
     }
-    runner.printed.account(until);
-    Ok(())
+
+    /// Gives the failed tests their output, and returns their names.
+    fn split_output(
+        &self,
+        runner: &Runner,
+        summary: &Summary,
+        tests: &BTreeMap<String, Item>,
+    ) -> io::Result<BTreeSet<String>> {
+        let printed = || runner.printed.part(self.printed.start, self.printed.end);
+        let output_of =
+            |name: &String| tests.get_key_value(name).map(|(name, item)| (&**name, Path::new(&item.output)));
+        let failed: Vec<(&str, &Path)> = summary.failed.iter().filter_map(output_of).collect();
+        let silent = sections::silent(printed()?, &failed)?;
+        let wanted = Wanted { all: &BTreeSet::new(), failed: &failed, silent: &silent, passed: &[], in_turn: false };
+        sections::split(printed()?, wanted)?;
+        sections::split_indented(printed()?, &failed)?;
+        Ok(failed.into_iter().map(|(name, _)| name.to_owned()).collect())
+    }
+
+    /// Returns the tests that may have been running at the end. Rust's harness begins them in the order of their names.
+    fn suspects(&self, summary: &Summary, tests: &BTreeMap<String, Item>) -> BTreeSet<String> {
+        let open = || tests.keys().filter(|name| summary.lacks(name)).cloned();
+        if self.cause == Cause::Runner || summary.announced.is_none() {
+            return open().collect();
+        }
+        let named = open().find(|name| self.call.threads == 1 && summary.last_named.as_ref() == Some(name));
+        named.map_or_else(|| open().take(self.call.threads.max(1)).collect(), |name| [name].into())
+    }
 }

@@ -86,7 +86,7 @@ fn without_log_each_test_runs_alone() {
         case $names in
             ' a') yes | head -c 600000; echo 'test a ... ok'; echo 'test result: ok. 1 passed; 0 failed; 0 ignored;';;
             ' b') echo 'test result: FAILED. 0 passed; 1 failed;'; exit 101;;
-            ' c') exit 0;;
+            ' c') echo 'running 1 test'; exit 0;;
             *) echo 'test result: ok. 0 passed;';;
         esac";
     let told = told_of(script, &["a", "b", "c", "d"]);

@@ -127,13 +127,6 @@ impl Interrupted {
         }
     }
 
-    /// Notes a test of Go that waits for its next round. Later tests may need it, although it has no result yet.
-    pub(super) fn note_first_round(&mut self, start: &Start) {
-        if !start.has_locks {
-            self.of(start).add(name_of(start));
-        }
-    }
-
     pub(super) fn forget(&mut self, run: u64) {
         self.0.remove(&run);
     }
@@ -142,6 +135,14 @@ impl Interrupted {
 impl Keeper {
     fn shared_program(&mut self, start: &Start) -> Option<&mut Program> {
         self.program(start).is_some_and(|program| program.together).then(|| self.runners.interrupted.of(start))
+    }
+
+    /// Notes a test of Go that waits for its next round. Later tests may need it, although it has no result yet.
+    pub(super) fn note_first_round(&mut self, start: &Start) {
+        // Rust has no rounds. Its tests get such a result before they run, if they have no log.
+        if !start.has_locks && self.program(start).is_none_or(|program| program.dialect != "libtest") {
+            self.runners.interrupted.of(start).add(name_of(start));
+        }
     }
 
     /// Notes that this runner was killed.

@@ -279,11 +279,15 @@ impl Keeper {
             runner.keeps_process |= result.keep_process;
             runner.take_current(result.token)
         });
+        if let Some(current) = current.as_ref().filter(|current| current.told.is_none())
+            && result.more
+            && result.outcome == Outcome::Suspect
+        {
+            self.note_first_round(&current.start);
+        }
+        let slot = &mut self.slots[slot_number];
         let current = match (current, &mut slot.runner) {
             (Some(mut current), Some(runner)) if result.more => {
-                if result.outcome == Outcome::Suspect && current.told.is_none() {
-                    self.runners.interrupted.note_first_round(&current.start);
-                }
                 (current.until_ms, current.told) = (None, Some(Box::new(result.clone())));
                 runner.wait_for_output(current);
                 slot.attempt.iter_mut().for_each(|process| limit(runner, process, now));
