@@ -81,6 +81,14 @@ impl Runner {
         self.link.say(&message)
     }
 
+    /// Keeps the keeper from stopping a check whose tests the runner limits itself.
+    pub(crate) fn renew_time_of_check(&mut self) -> io::Result<()> {
+        if self.company.is_some() {
+            self.link.say(&RunnerMessage::Companion {})?;
+        }
+        self.flush()
+    }
+
     /// Reports that a program has died, and waits until its leftovers have ended. Returns the tests to repeat.
     pub(crate) fn program_died(&mut self) -> io::Result<Vec<Item>> {
         self.link.ask(&RunnerMessage::Died {})?;

@@ -88,6 +88,13 @@ fn without_a_log_each_test_has_its_own_time() {
 }
 
 #[test]
+fn without_a_log_each_test_of_a_check_has_its_own_time() {
+    let project = in_container("assert!(A.get().is_none())");
+    let done = project.run(&words("--slots 1 --timeout 2s --retries 1")).exits(1);
+    done.says("4 selected = 3 passed + 1 failed").does_not_say("preempted");
+}
+
+#[test]
 fn without_a_log_only_the_guilty_test_is_blamed() {
     for (c, result) in [("std::process::abort()", "crashed"), ("loop { std::thread::park() }", "timed_out")] {
         let project = in_container(c);
@@ -104,5 +111,5 @@ fn without_a_log_a_crash_that_needs_company_fails_the_run() {
         "tests/one.rs",
         project.sandbox.read("tests/one.rs").replace("fn d() { A.get().unwrap(); }", "fn d() {}"),
     );
-    project.run(&words("--slots 1")).exits(1).says("alone, each of them passes");
+    project.run(&words("--slots 1")).exits(1).says("4 selected = 3 passed + 1 crashed");
 }

@@ -12,13 +12,13 @@ use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
 use super::alone::{self, Judged};
 use super::call::Call;
-use super::results::{add_notice, failure, left_out, spoilt};
+use super::results::{add_notice, add_output, bytes_of, failure, left_out, spoilt};
 use super::sections::{self, Wanted};
 use super::stalls;
 use super::summary::Summary;
 use crate::child::{End, Process};
 use crate::limits::AGAIN_MAX;
-use crate::process_end::suspect;
+use crate::process_end::{ended_with, suspect};
 use crate::runner::Runner;
 use crate::unrunnable::not_here;
 
@@ -121,8 +121,7 @@ impl Ended<'_> {
             let mut result = if is_left_out {
                 left_out(&item, &runner.printed.last_since(self.printed.start)?)
             } else if suspects.contains(&name) {
-                let result = suspect(of(Outcome::Suspect), self.end);
-                if self.has_stalled { TestResult { crash: STALLED.to_owned(), ..result } } else { result }
+                self.interrupted(runner, &item, suspects.len() == 1)?
             } else if failed.contains(&name) {
                 failure(&item, "")
             } else if has_failed(&name) {
@@ -146,6 +145,19 @@ impl Ended<'_> {
             waiting.extend(runner.program_died()?.into_iter().map(|item| (item.name().to_owned(), item)));
         }
         Ok(())
+    }
+
+    /// Returns the result of a test that may have been running at the end. After a hang, the keeper times it alone.
+    fn interrupted(&self, runner: &Runner, item: &Item, is_only_one: bool) -> io::Result<TestResult> {
+        let crashed = TestResult { token: item.token, outcome: Outcome::Crashed, ..TestResult::default() };
+        if self.has_stalled {
+            return Ok(TestResult { crash: STALLED.to_owned(), ..suspect(crashed, self.end) });
+        }
+        if !is_only_one {
+            return Ok(suspect(crashed, self.end));
+        }
+        add_output(item, &runner.printed.last_since(self.printed.start)?)?;
+        Ok(ended_with(TestResult { output_bytes: bytes_of(item), ..crashed }, self.end))
     }
 
     /// Gives the failed tests their output, and returns their names.

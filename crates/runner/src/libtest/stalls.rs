@@ -9,26 +9,36 @@ use crate::child::{End, Process};
 use crate::limits::{HARNESS_START_MAX, LINE_BYTES_MAX};
 use crate::runner::Runner;
 
+/// Number of times that the output is read within one time limit.
+const LOOKS_PER_LIMIT: u32 = 4;
+
 /// Waits for the end of the process. Returns `None` if it has reported no test for the time `limit`, and is still running.
 /// Its output begins at `from`.
-pub(super) fn wait(runner: &Runner, process: &mut Process, mut from: u64, limit: Duration) -> io::Result<Option<End>> {
-    let (started, mut is_testing) = (Instant::now(), false);
+pub(super) fn wait(
+    runner: &mut Runner,
+    process: &mut Process,
+    mut from: u64,
+    limit: Duration,
+) -> io::Result<Option<End>> {
+    let mut until = Instant::now() + limit.max(HARNESS_START_MAX);
     loop {
-        if let Some(end) = process.try_end(runner, Some(limit))? {
+        if let Some(end) = process.try_end(runner, Some(limit / LOOKS_PER_LIMIT))? {
             return Ok(Some(end));
         }
         let mut printed = BufReader::new(runner.printed.part(from, runner.printed.bytes()?)?);
-        let (mut line, mut has_moved) = (Vec::new(), false);
+        let mut line = Vec::new();
         // An unfinished line is read again next time.
         while printed.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut line)? == LINE_BYTES_MAX
             || line.ends_with(b"\n")
         {
-            has_moved |= has_begun(&line) || begun_test(&String::from_utf8_lossy(&line)).is_some();
+            if has_begun(&line) || begun_test(&String::from_utf8_lossy(&line)).is_some() {
+                until = Instant::now() + limit;
+            }
             from += std::mem::take(&mut line).len() as u64;
         }
-        is_testing |= has_moved;
-        if !has_moved && (is_testing || started.elapsed() >= HARNESS_START_MAX) {
+        if Instant::now() >= until {
             return Ok(None);
         }
+        runner.renew_time_of_check()?;
     }
 }
