@@ -5,7 +5,7 @@
 //! The harness is started ([`call`]) with a log ([`log`]) that shows each test's result as soon as the test ends. It
 //! begins tests in the order of their names, so the tests in flight are known ([`flight`]). It prints the output of
 //! failed tests when all tests are over ([`sections`]). So the result of a failed test waits for that. [`mimic`]
-//! supports a harness of another project, and [`plain`] tests that refuse the option for the log.
+//! supports a harness of another project, and [`plain`] programs that cannot use the log.
 
 mod alone;
 mod batch;
@@ -59,7 +59,7 @@ impl Default for Libtest {
 enum Over {
     /// All tests have results, or the remaining ones continue in another process.
     Whole,
-    /// The harness of the program writes no log, or a test takes it away.
+    /// There is no log, and each test must run in a process of its own.
     WithoutLog,
     /// The program has refused muster's arguments, or closed the log. Its tests must run again without them.
     Refused(plain::Cause),
@@ -84,7 +84,7 @@ impl Libtest {
         let mut waiting = runner.by_name(items)?;
         // Tokens of tests that were reported as begun.
         let mut begun = BTreeSet::new();
-        // Several tests may still share a process without a log, so only single ones rely on an earlier batch.
+        // Several tests may still share a process without a log, so each such batch tries again.
         let (mut one_by_one, mut refused) = (alone && self.without_log.contains(&program.name), None);
         while let Some(first) = waiting.first_entry() {
             if one_by_one {

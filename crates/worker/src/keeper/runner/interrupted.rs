@@ -138,9 +138,10 @@ impl Keeper {
     }
 
     /// Notes a test of Go that waits for its next round. Later tests may need it, although it has no result yet.
-    pub(super) fn note_first_round(&mut self, start: &Start) {
+    pub(super) fn note_first_round(&mut self, start: &Start, result: &TestResult) {
+        let is_waiting = result.more && result.outcome == Outcome::Suspect;
         // Rust has no rounds. Its tests get such a result before they run, if they have no log.
-        if !start.has_locks && self.program(start).is_none_or(|program| program.dialect != "libtest") {
+        if is_waiting && !start.has_locks && self.program(start).is_none_or(|program| program.dialect != "libtest") {
             self.runners.interrupted.of(start).add(name_of(start));
         }
     }

@@ -279,12 +279,8 @@ impl Keeper {
             runner.keeps_process |= result.keep_process;
             runner.take_current(result.token)
         });
-        if let Some(current) = current.as_ref().filter(|current| current.told.is_none())
-            && result.more
-            && result.outcome == Outcome::Suspect
-        {
-            self.note_first_round(&current.start);
-        }
+        let untold = current.iter().filter(|current| current.told.is_none());
+        untold.for_each(|current| self.note_first_round(&current.start, result));
         let slot = &mut self.slots[slot_number];
         let current = match (current, &mut slot.runner) {
             (Some(mut current), Some(runner)) if result.more => {
