@@ -13,6 +13,11 @@ use crate::limits::COMPANY_REPEATS_MAX;
 /// Bit that marks the tokens of companions. No lease has it.
 const COMPANION_BIT: u64 = 1 << 63;
 
+/// Returns true if this token is that of a companion.
+pub(crate) fn is_companion(token: u64) -> bool {
+    token & COMPANION_BIT != 0
+}
+
 /// A batch with companions.
 #[derive(Default)]
 pub(crate) struct Company {
@@ -69,7 +74,7 @@ impl Company {
     /// Returns the tests that have passed in a process that has died. The remaining tests may need them in the next one.
     pub(crate) fn after_death(&mut self) -> Vec<Item> {
         let sound = std::mem::take(&mut self.sound);
-        let has_own_test = self.open.keys().any(|token| token & COMPANION_BIT == 0);
+        let has_own_test = self.open.keys().any(|token| !is_companion(*token));
         if !has_own_test || self.repeats == COMPANY_REPEATS_MAX {
             return Vec::new();
         }
@@ -79,7 +84,7 @@ impl Company {
 
     /// Returns the message for the start of a test.
     pub(crate) fn begins(token: u64) -> RunnerMessage {
-        if token & COMPANION_BIT == 0 { RunnerMessage::Start { token } } else { RunnerMessage::Companion {} }
+        if is_companion(token) { RunnerMessage::Companion {} } else { RunnerMessage::Start { token } }
     }
 
     /// Returns the message for the result of a test, and an earlier result that need not wait any longer.
@@ -87,7 +92,7 @@ impl Company {
         if !result.more {
             self.sound.extend(self.open.remove(&result.token).filter(|_| result.outcome == Outcome::Passed));
         }
-        if result.token & COMPANION_BIT != 0 {
+        if is_companion(result.token) {
             if result.after_tests {
                 self.after_tests = Some(result);
             }

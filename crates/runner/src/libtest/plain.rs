@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
-use std::time::Duration;
 
 use muster_frameworks::printable;
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
@@ -74,8 +73,8 @@ pub(super) fn execute(
     let from = runner.printed.bytes()?;
     runner.printed.account(from);
     let mut process = start(runner, call, cause)?;
-    let in_time = match waiting.values().map(|item| item.timeout_ms).max().filter(|ms| *ms > 0) {
-        Some(limit_ms) => stalls::wait(runner, &mut process, from, Duration::from_millis(limit_ms))?,
+    let in_time = match stalls::limit_of(waiting.values()) {
+        Some(limit) => stalls::wait(runner, &mut process, from, limit)?,
         None => Some(process.end(runner)?),
     };
     process.kill();

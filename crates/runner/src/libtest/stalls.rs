@@ -3,14 +3,24 @@
 use std::io::{self, BufRead, BufReader, Read};
 use std::time::{Duration, Instant};
 
+use muster_frameworks::runner_protocol::Item;
+
 use super::lost_log::begun_test;
 use super::summary::has_begun;
 use crate::child::{End, Process};
+use crate::company::is_companion;
 use crate::limits::{HARNESS_START_MAX, LINE_BYTES_MAX};
 use crate::runner::Runner;
 
 /// Number of times that the output is read within one time limit.
 const LOOKS_PER_LIMIT: u32 = 4;
+
+/// Returns the longest time limit of these tests; `None` if one of them has no limit.
+pub(super) fn limit_of<'a>(tests: impl Iterator<Item = &'a Item>) -> Option<Duration> {
+    let mut limits_ms = tests.filter(|item| !is_companion(item.token)).map(|item| item.timeout_ms);
+    let longest_ms = limits_ms.try_fold(0, |longest, ms| (ms > 0).then(|| ms.max(longest)))?;
+    (longest_ms > 0).then(|| Duration::from_millis(longest_ms))
+}
 
 /// Waits for the end of the process. Returns `None` if it has reported no test for the time `limit`, and is still running.
 /// Its output begins at `from`.
@@ -40,5 +50,17 @@ pub(super) fn wait(
             return Ok(None);
         }
         runner.renew_time_of_check()?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_test_gets_less_than_its_own_limit() {
+        let of =
+            |limits_ms: [u64; 2]| limit_of(limits_ms.map(|timeout_ms| Item { timeout_ms, ..Item::default() }).iter());
+        assert_eq!([[5, 9], [5, 0]].map(of), [Some(Duration::from_millis(9)), None]);
     }
 }
