@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn deep_python_tests_are_only_sought_if_they_could_run() {
+    fn search_for_a_hint_is_shallow() {
         use clap::Parser;
         let crate::args::Command::Run(args) = crate::args::Cli::parse_from(["muster", "run"]).command else {
             panic!("another command")

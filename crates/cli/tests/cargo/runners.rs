@@ -88,7 +88,7 @@ fn without_a_log_each_test_has_its_own_time() {
 }
 
 #[test]
-fn without_a_log_each_test_of_a_check_has_its_own_time() {
+fn without_a_log_a_slow_check_is_not_stopped() {
     let project = in_container("assert!(A.get().is_none())");
     let done = project.run(&words("--slots 1 --timeout 2s --retries 1")).exits(1);
     done.says("4 selected = 3 passed + 1 failed").does_not_say("preempted");
@@ -105,7 +105,7 @@ fn without_a_log_only_the_guilty_test_is_blamed() {
 }
 
 #[test]
-fn without_a_log_a_crash_that_needs_company_fails_the_run() {
+fn without_a_log_a_crash_in_company_counts() {
     let project = in_container("if A.get().is_some() { std::process::abort() }");
     project.sandbox.write(
         "tests/one.rs",

@@ -7,7 +7,7 @@ use muster_frameworks::parse::libtest_text::announced_tests;
 
 use super::lost_log::begun_test;
 
-/// What a harness has printed about its tests.
+/// Results of tests, as read from the output of their harness.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Summary {
     /// Number of tests that it has announced; `None` if it has not begun.
@@ -18,7 +18,7 @@ pub(super) struct Summary {
     pub(super) failed: Vec<String>,
     /// Ignored tests, with their reasons.
     pub(super) ignored: BTreeMap<String, String>,
-    /// Whether a test has passed, by its own line. This counts only if the last line is missing.
+    /// True for `test NAME ... ok`, false for `FAILED`. Used if the harness died before its summary.
     pub(super) has_passed: BTreeMap<String, bool>,
     /// With one thread, this test was running at the end.
     pub(super) last_named: Option<String>,
