@@ -71,10 +71,13 @@ def last_change(path: str) -> int:
         return 0
 
 
-def is_overwritten(before: Files, after: Files) -> bool:
-    """Appending to a file, as to a log, does not count. Nor do new entries in a directory."""
-    gone = before.keys() - after.keys()
-    return bool(gone) or any(after[path][0] != changed and 0 <= after[path][1] <= size for path, (changed, size) in before.items())
+def has_lost_data(before: Files, after: Files) -> bool:
+    return any(path not in after or 0 <= after[path][1] < size for path, (_, size) in before.items())
+
+
+def written_without_growth(before: Files, after: Files) -> set[str]:
+    """Directories do not count."""
+    return {path for path, (changed, size) in before.items() if after[path][0] != changed and after[path][1] == size >= 0}
 
 
 class Overwrites:
@@ -117,14 +120,22 @@ class Overwrites:
         return self.written
 
     def watch(self, folders: set[str], files: Files, name: str) -> bool:
+        """Appending to a file, as to a log, does not count."""
         is_alone = False
+        # An append sets the time before the size, so one look cannot tell it from an overwrite.
+        suspects: set[str] = set()
+        written: set[str] = set()
         for _ in range(limits.OVERWRITE_WAIT_MS // POLL_MS):
             _poll().poll(POLL_MS)
             before, files = files, files_in(folders)
-            if is_overwritten(before, files):
+            if has_lost_data(before, files):
+                return True
+            suspects = {path for path in suspects | written if files[path][1] == before[path][1]}
+            written = written_without_growth(before, files)
+            if suspects & written:
                 return True
             # `died` lists the tests in flight. A runner between two tests has none, so this looks twice.
             is_alone, was_alone = not set(journal.died(self.directory)) - {name}, is_alone
             if is_alone and was_alone:
-                return False
-        return False
+                break
+        return bool(suspects)
