@@ -5,11 +5,11 @@ use std::sync::LazyLock;
 use muster_proto::v1::{AttemptReport, Outcome, TaskRow};
 use regex::Regex;
 
-use crate::attempt;
 use crate::limits::CAUSE_TITLE_CHARS_MAX;
 use crate::sanitise::{self, Colours};
+use crate::{attempt, crash};
 
-fn pattern(text: &str) -> Regex {
+pub(crate) fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("the pattern is fixed, and tested")
 }
 
@@ -26,12 +26,6 @@ static COMPILER: LazyLock<Regex> = LazyLock::new(|| {
         r"(?m)^(error\[E[0-9]+\]: .*(\n +--> .*)?|[^ \n]+:[0-9]+(:[0-9]+)?: (fatal )?error: .*",
         r"|[^ \n]+\([0-9,]+\): error TS.*|[^ \n]+\.go:[0-9]+:[0-9]+: .*)",
     ))
-});
-/// A runtime's reason for ending its process. Many different faults end in the same signal.
-static LAST_WORDS: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        r"(fatal (runtime )?error|Fatal Python error|what\(\)|free\(\)): .*|(Assertion|memory allocation) .* failed|SUMMARY: .*",
-    )
 });
 static FIXTURE: LazyLock<Regex> = LazyLock::new(|| pattern(r"@[a-z_.]*fixture.*\n +(?:async )?def ([^(\n]+)\("));
 /// The exception that led to another one, in a traceback of pytest.
@@ -82,7 +76,7 @@ impl Cause {
         Some(cause)
     }
 
-    fn titled(title: String) -> Self {
+    pub(crate) fn titled(title: String) -> Self {
         Self { id: String::new(), title, place: None, fixture: None, chain: Vec::new() }
     }
 
@@ -91,8 +85,7 @@ impl Cause {
         let by_title = |title: String| (Self::titled(title.clone()), title);
         let (end, output) = (attempt::end(report), output(report));
         if report.outcome() == Outcome::Crashed && report.signal != 0 {
-            let said = LAST_WORDS.find(&output).map(|said| format!(": {}", said.as_str())).unwrap_or_default();
-            return by_title(format!("killed by {}{said}", attempt::signal_name(report.signal)));
+            return crash::cause(name, report, &output);
         }
         let end = end.strip_prefix("failed: ").unwrap_or(&end).to_owned();
         // pytest gives the place of the test that asked for the missing fixture.

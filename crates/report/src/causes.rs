@@ -182,6 +182,44 @@ mod tests {
         assert_eq!(counts(&["a\nfailed", "b\nfailed", "a\nfailed"].map(|output| failure("", 0, output))), [2, 1]);
     }
 
+    fn crash(signal: u32, output: &str) -> TaskRow {
+        let mut row = failure("", 0, output);
+        let report = row.attempts[0].report.as_mut().expect("made with one");
+        (report.outcome, report.signal) = (Outcome::Crashed.into(), signal);
+        row
+    }
+
+    /// Returns the text of Python's faulthandler for a crash in this line.
+    fn dump(fault: &str, line: u32, caller: &str) -> String {
+        format!(
+            "Fatal Python error: {fault}\n\nThread 0x00007f00000000a0 (most recent call first):\n  \
+            File \"/lib/threading.py\", line 9 in wait\n\nCurrent thread 0x00007f00000000b0 (most recent call first):\n  \
+            File \"/{caller}/image.py\", line {line} in read\n  File \"/t.py\", line 1 in {caller}\n\n\
+            Extension modules: {caller} (total: 1)\n"
+        )
+    }
+
+    #[test]
+    fn crashes_of_python_need_the_same_line() {
+        let rows =
+            [(3, "a"), (4, "b"), (3, "c")].map(|(line, test)| crash(11, &(dump("Bus error", line, test) + test)));
+        assert_eq!(counts(&rows), [2, 1]);
+        assert_eq!(Cause::of(&rows[0]).unwrap().place.as_deref(), Some("image.py:3"));
+    }
+
+    #[test]
+    fn abort_for_an_unknown_reason_needs_equal_output() {
+        let cases = [("a", "no size"), ("b", "no name"), ("c", "no size")];
+        assert_eq!(counts(&cases.map(|(_, text)| crash(6, text))), [2, 1]);
+        assert_eq!(counts(&cases.map(|(test, text)| crash(6, &(dump("Aborted", 3, test) + text)))), [2, 1]);
+    }
+
+    #[test]
+    fn earlier_output_does_not_split_other_crashes() {
+        assert_eq!(counts(&["a", "b"].map(|text| crash(11, text))), [2]);
+        assert_eq!(counts(&["a", "b"].map(|text| crash(6, &format!("{text}\nfatal runtime error: overflow")))), [2]);
+    }
+
     #[test]
     fn title_quotes_only_one_line_of_the_output() {
         let title = |message| Cause::of(&failure(message, 0, "no flag -x\nUsage:\n  -v verbose\n")).unwrap().title;

@@ -4,6 +4,7 @@ pub mod attempt;
 pub mod backup_json;
 pub mod cause;
 pub mod causes;
+mod crash;
 pub mod duration;
 pub mod ends;
 pub mod json;
