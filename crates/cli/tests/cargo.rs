@@ -1,5 +1,6 @@
 //! Tests `muster run` on cargo projects.
 
+mod aborts;
 mod compile_ahead;
 mod coverage;
 mod descriptors;

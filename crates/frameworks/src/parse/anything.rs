@@ -151,6 +151,7 @@ proptest! {
     #[test]
     fn no_input_makes_the_readers_panic(bytes in stream(), inside in ".{0,40}") {
         panic::fatal_panic(&bytes);
+        panic::first_panic(&bytes);
         panic::returned_error(&bytes);
         super::libtest_text::of_unfinished(&bytes, &inside);
         let list = format!("\nfailures:\n    {inside} - (line {inside}\ntest result: ");

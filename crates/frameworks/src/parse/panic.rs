@@ -6,8 +6,13 @@ use super::text::{find, joined, place, rfind, without_colours, without_newline};
 use crate::limits::CASE_MESSAGE_LINES_MAX;
 
 /// Lines that the standard library prints after a message.
-const AFTER: [&[u8]; 4] =
-    [b"stack backtrace:", b"note: run with `RUST_BACKTRACE", b"note: Some details are omitted", b"note: panic did not"];
+const AFTER: [&[u8]; 5] = [
+    b"stack backtrace:",
+    b"note: run with `RUST_BACKTRACE",
+    b"note: Some details are omitted",
+    b"note: panic did not",
+    b"thread caused non-unwinding panic",
+];
 
 /// Lines that `anyhow` and `eyre` print after an error and its causes.
 const AFTER_ERROR: [&[u8]; 4] = [b"Stack backtrace:", b"Location:", b"Backtrace omitted", b"test result: "];
@@ -26,18 +31,33 @@ pub struct Panic {
 /// Returns the first panic that was the last of its thread. A thread that panics again has caught the earlier one, and
 /// later panics of other threads are usually consequences.
 pub fn fatal_panic(output: &[u8]) -> Option<Panic> {
-    let mut lines = output.split_inclusive(|byte| *byte == b'\n').map(without_newline).enumerate();
     let mut last_of_threads = BTreeMap::new();
-    while let Some((number, line)) = lines.next() {
-        let Some((thread, said)) = header(line) else { continue };
-        let following = lines.clone().map(|(_, line)| line);
-        let panic = match said.strip_prefix(b"'") {
-            Some(message) => quoted(message, following),
-            None => on_own_lines(said, following),
-        };
-        last_of_threads.extend(panic.map(|panic| (thread, (number, panic))));
+    for (number, (thread, panic)) in panics(output).enumerate() {
+        last_of_threads.insert(thread, (number, panic));
     }
     last_of_threads.into_values().min_by_key(|(number, _)| *number).map(|(_, panic)| panic)
+}
+
+/// Returns the first panic. In a process that aborts, later ones only say that it cannot unwind.
+pub fn first_panic(output: &[u8]) -> Option<Panic> {
+    panics(output).next().map(|(_, panic)| panic)
+}
+
+/// Returns all panics in their order, each with its thread.
+fn panics(output: &[u8]) -> impl Iterator<Item = (&[u8], Panic)> {
+    let mut lines = output.split_inclusive(|byte| *byte == b'\n').map(without_newline);
+    std::iter::from_fn(move || {
+        loop {
+            let Some((thread, said)) = header(lines.next()?) else { continue };
+            let panic = match said.strip_prefix(b"'") {
+                Some(message) => quoted(message, lines.clone()),
+                None => on_own_lines(said, lines.clone()),
+            };
+            if let Some(panic) = panic {
+                return Some((thread, panic));
+            }
+        }
+    })
 }
 
 /// Returns the reason for a failure. Libraries for snapshots print the place in the test themselves: expect-test fails

@@ -5,6 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use muster_frameworks::parse::libtest_text::of_unfinished;
+use muster_frameworks::parse::panic::first_panic;
 use muster_frameworks::programs::of_item;
 use muster_frameworks::runner_protocol::{Expectation as TestExpectation, Outcome as TestOutcome, TestResult};
 use muster_proto::limits::MESSAGE_TEXT_BYTES_MAX;
@@ -63,6 +64,9 @@ impl Keeper {
         exited.ends_run = !result.stop.is_empty();
         self.circumstances.look(&mut exited);
         exited.process_start_us = self.note_process_cost(slot, &current, wall_us);
+        if result.outcome == TestOutcome::Crashed && result.message.is_empty() && self.is_libtest(&current) {
+            add_panic(&mut exited);
+        }
         let Some(runner) = &mut self.slots[slot].runner else { return exited };
         if runner.opening.token == current.start.token && runner.opening.group > 0 {
             runner.opening.us = wall_us;
@@ -123,11 +127,13 @@ impl Keeper {
                 continue;
             }
             let innocent = if alone { None } else { innocent(process, &current, self.is_batched(&current.start)) };
-            let is_libtest = self.program(&current.start).is_some_and(|program| program.dialect == "libtest");
+            let is_libtest = self.is_libtest(&current);
             let mut exited = crashed(process, &runner, current, is_libtest);
             if let Some(suspect) = innocent {
                 exited.set_reported(Outcome::Preempted);
                 (exited.suspect, exited.message) = (suspect, why_preempted(process, suspect));
+            } else if is_libtest {
+                add_panic(&mut exited);
             }
             self.circumstances.look(&mut exited);
             self.ended.push(exited);
@@ -147,6 +153,10 @@ impl Keeper {
         self.fall_back_to_template(&run_id, now);
         self.finish_template(now, &run_id);
         Ok(())
+    }
+
+    fn is_libtest(&self, current: &Current) -> bool {
+        self.program(&current.start).is_some_and(|program| program.dialect == "libtest")
     }
 
     /// Records a test whose result had arrived when its process ended.
@@ -246,10 +256,12 @@ fn is_killed_from_outside(process: &Attempt) -> bool {
 }
 
 fn how_it_ended(process: &Attempt) -> String {
-    match process.root_status() {
-        (code, 0) => format!("exit code {code}"),
-        (_, signal) => format!("killed by {}", signals::name(signal)),
-    }
+    let (code, signal) = process.root_status();
+    end_of(code, signal)
+}
+
+fn end_of(code: i32, signal: u32) -> String {
+    if signal == 0 { format!("exit code {code}") } else { format!("killed by {}", signals::name(signal)) }
 }
 
 /// Checks if a test may be innocent of the end of a process that it shared with other tests. `Some(true)`: the culprit
@@ -306,6 +318,20 @@ fn crashed(process: &Attempt, runner: &Runner, current: Current, is_libtest: boo
     output.add(&with_suffix(&runner.stdio_path, ".err"), 0, RUNNER_PRINTED_BYTES_MAX);
     output.tell(&mut exited);
     exited
+}
+
+/// Adds the panic that a crashed Rust test has printed, if any. On targets such as WASI, every panic is a crash.
+fn add_panic(exited: &mut KeeperExited) {
+    if exited.reported() != Outcome::Crashed || exited.signal == libc::SIGKILL.unsigned_abs() {
+        return;
+    }
+    let mut printed = Vec::new();
+    exited.output_error |= copy(&Output::of(exited).path, 0, HARNESS_TEXT_BYTES_MAX, &mut printed).is_err();
+    let Some(panic) = first_panic(&printed) else { return };
+    let colon = if panic.message.is_empty() { "" } else { ": " };
+    let end = end_of(exited.exit_code, exited.signal);
+    exited.message = bounded(&format!("{end} after a panic{colon}{}", panic.message));
+    exited.detail = Some(TestDetail { file: bounded(&panic.file), line: panic.line, ..Default::default() });
 }
 
 /// Adds what the test `name` may have printed to its output at `path`, without the lines of Rust's test harness.
