@@ -113,3 +113,17 @@ fn without_a_log_a_crash_in_company_counts() {
     );
     project.run(&words("--slots 1")).exits(1).says("4 selected = 3 passed + 1 crashed");
 }
+
+#[test]
+fn container_shows_the_output_of_passing_tests() {
+    let project = project(CONTAINER);
+    let child = "std::process::Command::new(\"echo\").arg(\"from a child\").status().unwrap();";
+    project
+        .sandbox
+        .write("tests/one.rs", TESTS.replace("fn a() {", &format!("fn a() {{ println!(\"from a\"); {child}")));
+    let run = |harness: &[&str]| project.run(&[&words("--slots 2")[..], harness].concat()).exits(1).says("reason of b");
+    run(&[]).does_not_say("from a");
+    for harness in [&["--", "--nocapture"][..], &["--", "--show-output"], &["--", "--nocapture", "--test-threads=1"]] {
+        run(harness).says("from a\n").says("from a child");
+    }
+}

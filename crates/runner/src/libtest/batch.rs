@@ -16,12 +16,12 @@ use super::flight::{Flight, Since};
 use super::log::{Entry, Log};
 use super::lost_log::{self, LostLog};
 use super::plain::Cause;
-use super::results::{add_output, bytes_of, failure, said, spoilt};
+use super::results::{add_all_past_capture, add_output, bytes_of, failure, holds, said, spoilt};
 use super::sections::{self, Wanted};
 use super::summary;
 use super::{Over, alone, not_here, plain};
 use crate::child::{End, Process};
-use crate::limits::{PAST_CAPTURE_SHOWN_BYTES_MAX, TAIL_BYTES_MAX};
+use crate::limits::TAIL_BYTES_MAX;
 use crate::process_end::{ended_with, how, suspect};
 use crate::runner::Runner;
 
@@ -29,7 +29,6 @@ use crate::runner::Runner;
 const EXIT_FAILED: i32 = 101;
 /// Header for output that cannot be attributed to one test.
 const PAST_CAPTURE: &[u8] = b"\n---- printed past the test harness meanwhile, by this test or others ----\n";
-const PAST_CAPTURE_OF_ALL: &[u8] = b"---- printed past the test harness, by any test of this program ----\n";
 
 /// A test process and its remaining tests.
 pub(super) struct BatchProcess<'a> {
@@ -404,15 +403,6 @@ impl<'a> BatchProcess<'a> {
     }
 }
 
-/// Gives one test what all tests of its process have printed past the capture, as loggers and child processes do.
-fn add_all_past_capture(item: &Item, printed: impl Read) -> io::Result<()> {
-    let (mut part, mut bytes) = (printed.take(PAST_CAPTURE_SHOWN_BYTES_MAX), Vec::new());
-    part.read_to_end(&mut bytes)?;
-    let past = past_capture(&bytes);
-    let cut = if part.limit() == 0 && !holds(&bytes, "\n\nsuccesses:\n") { "[the rest is left out]\n" } else { "" };
-    if past.is_empty() { Ok(()) } else { add_output(item, &[PAST_CAPTURE_OF_ALL, &past, cut.as_bytes()].concat()) }
-}
-
 /// Waits until the log has new data or the process has exited. Returns true if it has exited. If the keeper is
 /// disconnected, the process is killed because its results are no longer needed.
 pub(super) fn wait(runner: &Runner, process: &Process, log: &Log) -> io::Result<bool> {
@@ -439,8 +429,4 @@ fn ends_well(printed: &[u8]) -> bool {
         .rsplit(|byte| *byte == b'\n')
         .next()
         .is_some_and(|line| line.starts_with(b"test result: ok."))
-}
-
-fn holds(bytes: &[u8], text: &str) -> bool {
-    bytes.windows(text.len()).rev().any(|window| window == text.as_bytes())
 }

@@ -11,7 +11,7 @@ use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
 use super::alone::{self, Judged};
 use super::call::Call;
-use super::results::{add_notice, add_output, bytes_of, failure, left_out, spoilt};
+use super::results::{add_all_past_capture, add_notice, add_output, bytes_of, failure, left_out, spoilt};
 use super::sections::{self, Wanted};
 use super::stalls;
 use super::summary::Summary;
@@ -93,8 +93,16 @@ fn start(runner: &Runner, call: &Call, cause: Cause) -> io::Result<Process> {
     // A container may not get the variable.
     let needs_option = cause == Cause::NoAccess && !call.plain_args.iter().any(|word| word.starts_with(THREADS));
     let option = needs_option.then(|| format!("{THREADS}{}", call.threads));
-    let args: Vec<&str> = option.iter().chain(&call.plain_args).map(String::as_str).collect();
+    let mut args: Vec<&str> = option.iter().chain(&call.plain_args).map(String::as_str).collect();
+    if shows_output(call, cause) {
+        args.insert(0, "--show-output");
+    }
     Process::start(&program, &args, None, runner.printed.pipe()?)
+}
+
+/// Returns true if the output of passing tests is wanted, and nothing refuses options of Rust's harness.
+fn shows_output(call: &Call, cause: Cause) -> bool {
+    call.shows_output && cause == Cause::NoAccess
 }
 
 impl Ended<'_> {
@@ -132,7 +140,7 @@ impl Ended<'_> {
             } else if lacks_tests && !summary.has_passed.contains_key(&name) {
                 not_here(&item, format!("its program has no test {name}: was it rebuilt?"))
             } else {
-                of(Outcome::Passed)
+                TestResult { output_bytes: bytes_of(&item), ..of(Outcome::Passed) }
             };
             if let Some(notice) = notice.take_if(|_| result.outcome != Outcome::Suspect) {
                 add_notice(&item, &mut result, notice);
@@ -159,7 +167,7 @@ impl Ended<'_> {
         Ok(ended_with(TestResult { output_bytes: bytes_of(item), ..crashed }, self.end))
     }
 
-    /// Gives the failed tests their output, and returns their names.
+    /// Gives the tests their output, and returns the names of the failed ones.
     fn split_output(
         &self,
         runner: &Runner,
@@ -171,10 +179,19 @@ impl Ended<'_> {
             |name: &String| tests.get_key_value(name).map(|(name, item)| (&**name, Path::new(&item.output)));
         let failed: Vec<(&str, &Path)> = summary.failed.iter().filter_map(output_of).collect();
         let silent = sections::silent(printed()?, &failed)?;
-        let wanted = Wanted { all: &BTreeSet::new(), failed: &failed, silent: &silent, passed: &[], in_turn: false };
+        let failed_names: BTreeSet<String> = failed.iter().map(|(name, _)| (*name).to_owned()).collect();
+        let is_shown = summary.is_whole && shows_output(self.call, self.cause);
+        let has_passed =
+            |name: &&String| is_shown && !failed_names.contains(*name) && !summary.ignored.contains_key(*name);
+        let passed: Vec<(&str, &Path)> = tests.keys().filter(has_passed).filter_map(output_of).collect();
+        let wanted =
+            Wanted { all: &BTreeSet::new(), failed: &failed, silent: &silent, passed: &passed, in_turn: false };
         sections::split(printed()?, wanted)?;
         sections::split_indented(printed()?, &failed)?;
-        Ok(failed.into_iter().map(|(name, _)| name.to_owned()).collect())
+        if let Some((last, _)) = passed.last() {
+            add_all_past_capture(&tests[*last], printed()?)?;
+        }
+        Ok(failed_names)
     }
 
     /// Returns the tests that may have been running at the end. Rust's harness begins them in the order of their names.

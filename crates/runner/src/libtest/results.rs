@@ -3,18 +3,20 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
+use muster_frameworks::parse::libtest_text::past_capture;
 use muster_frameworks::parse::panic::{reason, returned_error};
 use muster_frameworks::printable;
 use muster_frameworks::runner_protocol::{Item, Outcome, SHOWN_FROM, TestResult};
 
 use crate::child::End;
-use crate::limits::PANIC_SEARCH_BYTES_MAX;
+use crate::limits::{PANIC_SEARCH_BYTES_MAX, PAST_CAPTURE_SHOWN_BYTES_MAX};
 use crate::process_end::{ended_with, how};
 
 /// Beginning of the line in which the harness gives its own reason for a failure.
 const NOTE: &str = "note: ";
 /// Its reason if a test with `#[should_panic]` has expected another message. The panic itself is no fault then.
 const OTHER_PANIC: &str = "panic did not contain expected string";
+const PAST_CAPTURE_OF_ALL: &[u8] = b"---- printed past the test harness, by any test of this program ----\n";
 
 /// Returns the result of a failed test, with details from its output.
 pub(super) fn failure(item: &Item, why: &str) -> TestResult {
@@ -71,6 +73,10 @@ pub(super) fn said(why: &str, printed: &[u8]) -> String {
     line.lines().map(str::trim).collect::<Vec<_>>().join(" ")
 }
 
+pub(super) fn holds(bytes: &[u8], text: &str) -> bool {
+    bytes.windows(text.len()).rev().any(|window| window == text.as_bytes())
+}
+
 pub(super) fn bytes_of(item: &Item) -> u64 {
     fs::metadata(&item.output).map_or(0, |metadata| metadata.len())
 }
@@ -78,6 +84,15 @@ pub(super) fn bytes_of(item: &Item) -> u64 {
 /// Appends `bytes` to the output file of a test.
 pub(super) fn add_output(item: &Item, bytes: &[u8]) -> io::Result<()> {
     File::options().create(true).append(true).open(&item.output)?.write_all(bytes)
+}
+
+/// Gives one test what all tests of its process have printed past the capture, as loggers and child processes do.
+pub(super) fn add_all_past_capture(item: &Item, printed: impl Read) -> io::Result<()> {
+    let (mut part, mut bytes) = (printed.take(PAST_CAPTURE_SHOWN_BYTES_MAX), Vec::new());
+    part.read_to_end(&mut bytes)?;
+    let past = past_capture(&bytes);
+    let cut = if part.limit() == 0 && !holds(&bytes, "\n\nsuccesses:\n") { "[the rest is left out]\n" } else { "" };
+    if past.is_empty() { Ok(()) } else { add_output(item, &[PAST_CAPTURE_OF_ALL, &past, cut.as_bytes()].concat()) }
 }
 
 /// Appends a line of muster to the output of a test. It is printed even if the test has passed.
