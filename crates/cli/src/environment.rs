@@ -7,6 +7,7 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use bytes::Bytes;
+use muster_frameworks::jobserver;
 use muster_proto::v1::EnvVar;
 
 /// Variables that every run gets, if they are set. `*` stands for any characters.
@@ -125,6 +126,11 @@ fn chosen(
     let extra: Vec<&str> = extra.collect();
     let allowed = |name: &OsStr| fits(&extra, name) || by_default(name);
     let mut chosen: BTreeMap<OsString, OsString> = all.filter(|(name, _)| allowed(name)).collect();
+    for (name, value) in &mut chosen {
+        if let Some(kept) = jobserver::without_descriptors(name.as_bytes(), value.as_bytes()) {
+            *value = OsString::from_vec(kept);
+        }
+    }
     for option in options {
         if let EnvOption::Set(name, value) = option {
             chosen.insert(name.clone(), value.clone());

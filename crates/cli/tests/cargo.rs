@@ -6,6 +6,7 @@ mod coverage;
 mod descriptors;
 mod doc_tests;
 mod inner_harness;
+mod jobserver;
 mod large;
 mod mimic;
 mod output;

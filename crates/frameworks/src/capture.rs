@@ -12,6 +12,8 @@ use std::process::{Command, ExitCode};
 
 use serde::{Deserialize, Serialize};
 
+use crate::jobserver;
+
 /// Environment variable with the file to which program starts are appended, one line of JSON each. It is set for the
 /// processes of one collection.
 pub const FILE_VARIABLE: &str = "MUSTER_CAPTURE";
@@ -59,11 +61,13 @@ impl Start {
         Ok(start)
     }
 
-    /// Returns the variables that the tool adds to the environment, except `ours` and the one for the capture.
+    /// Returns the variables that the tool adds to the environment, except `ours`, the one for the capture, and one that
+    /// names the tool's jobserver.
     pub(crate) fn added<'a>(&'a self, ours: &'a [&str]) -> impl Iterator<Item = (&'a str, &'a str)> {
         let new = move |(key, value): &&(String, String)| {
             let is_ours = key == FILE_VARIABLE || ours.contains(&key.as_str());
-            !is_ours && env::var(key).ok().as_ref() != Some(value)
+            let is_jobserver = jobserver::without_descriptors(key.as_bytes(), value.as_bytes()).is_some();
+            !is_ours && !is_jobserver && env::var(key).ok().as_ref() != Some(value)
         };
         self.env.iter().filter(new).map(|(key, value)| (key.as_str(), value.as_str()))
     }

@@ -16,6 +16,7 @@ pub mod described;
 pub mod error;
 pub mod glob;
 pub mod go;
+pub mod jobserver;
 mod json_lines;
 pub mod limits;
 mod naming;
