@@ -64,6 +64,12 @@ fn junit_file_of_a_hook_covers_all_workers() {
 }
 
 #[test]
+fn usage_error_names_the_command_pytest() {
+    let Some(suite) = suite("") else { return };
+    suite.muster(&["--", "--unknown"]).exits(5).says("pytest: error: unrecognized").does_not_say("pytest.main");
+}
+
+#[test]
 fn error_inside_pytest_leaves_a_junit_file() {
     let Some(suite) = suite("def pytest_collection_modifyitems(): 1 / 0") else { return };
     suite.muster(&["--", "--junitxml=own.xml"]).exits(5);

@@ -87,6 +87,10 @@ class Plugin:
 
     # Before collection.
 
+    def pytest_addoption(self, parser: pytest.Parser) -> None:
+        # Otherwise usage errors would begin with `pytest.main()`.
+        parser.prog = "pytest"
+
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_load_initial_conftests(self, early_config, parser):
         known = early_config.known_args_namespace
