@@ -80,3 +80,11 @@ fn max_fail_is_named_as_the_reason() {
     sandbox.release("held");
     run.wait().exits(1);
 }
+
+#[test]
+fn process_substitution_gets_a_warning() {
+    let run = |word| with_job().run_args(["run", "--each", "*.txt", "--", "true", "{}", word]).exits(0);
+    run("--data=/dev/fd/63").says("cannot open /dev/fd/63").says("use a file");
+    run("/proc/self/fd/11").says("cannot open /proc/self/fd/11");
+    run("/dev/fd/2").does_not_say("cannot open");
+}

@@ -1,5 +1,7 @@
 //! `muster run`: chooses the framework and the options of a run. [`super::launch`] does the rest.
 
+use std::ffi::OsString;
+
 use muster_frameworks::Framework;
 use muster_proto::v1::{OpenRun, RunOptions};
 
@@ -54,6 +56,7 @@ pub(crate) async fn run(context: &Context, mut args: RunArgs) -> CommandResult {
 /// Returns the source of the tasks, and the options of the run as far as they are known before the tasks are listed.
 fn source(context: &Context, args: &mut RunArgs, commands: bool) -> Result<(Source, RunOptions), Failure> {
     let place = &context.place;
+    warn_of_descriptors(&args.command);
     if commands {
         let (selected, description) = selection::select(args)?;
         return Ok((Source::Commands(Box::new(selected)), selection::options(args, place, &description)));
@@ -69,6 +72,18 @@ fn source(context: &Context, args: &mut RunArgs, commands: bool) -> Result<(Sour
     let (env, framework) = (environment::select_all(std::env::vars_os(), &args.env), asked.framework.clone());
     let options = RunOptions { env, framework, ..selection::options(args, place, &asked.description()) };
     Ok((Source::Programs(asked), options))
+}
+
+/// Warns of the path that a shell gives for `<(...)`. Otherwise tests would only say that it does not exist.
+fn warn_of_descriptors(words: &[OsString]) {
+    for path in words.iter().filter_map(|word| word.to_str()?.rsplit(['=', '@']).next()) {
+        let descriptor = path.strip_prefix("/dev/fd/").or_else(|| path.strip_prefix("/proc/self/fd/"));
+        if descriptor.and_then(|number| number.parse::<u32>().ok()).is_some_and(|number| number > 2) {
+            out::complain(&format!(
+                "tests cannot open {path}, because they inherit no pipes of your shell; use a file"
+            ));
+        }
+    }
 }
 
 /// Returns the request to a framework whose tests are in programs; `None` if the tests are pytest's.
