@@ -391,11 +391,24 @@ fn crash_out_of_order_is_tried_again_in_order() {
 #[test]
 fn true_crashes_get_two_attempts_and_few_checks() {
     let Some(suite) = buyers(12, "True") else { return };
-    suite.muster(&["--slots", "2"]).exits(1).says("13 selected = 1 passed + 12 crashed");
+    suite
+        .muster(&["--slots", "2"])
+        .exits(1)
+        .says("13 selected = 1 passed + 12 crashed")
+        .does_not_say("not all earlier");
     for (name, task) in suite.tasks().iter().filter(|(name, _)| name.contains("buy")) {
         assert_eq!(task.outcomes, ["crashed", "crashed"], "{name}");
     }
     assert!((2..=4).contains(&suite.sandbox.lines("opened").len()));
+}
+
+#[test]
+fn check_of_a_crash_says_if_it_lacks_tests() {
+    let Some(suite) = buyers(2, "number == 0") else { return };
+    // A check does not repeat tests that take over 5 s.
+    suite.sandbox.write("test_a.py", suite.sandbox.read("test_a.py") + "    select.select([], [], [], 5.1)\n");
+    let done = suite.muster(&["--slots", "2"]).exits(1).says("3 selected = 2 passed + 1 crashed");
+    done.says("not all earlier tests ran before a crash. If pytest has another result, use --slots 1.");
 }
 
 #[test]

@@ -74,6 +74,8 @@ class Checks:
         self.has_failed_before = False
         # The same for a crash.
         self.has_crashed_before = False
+        # That check lacks some of the earlier tests.
+        self.is_short_crash_check = False
         # The last test has failed behind the right tests.
         self.was_in_order = False
         # Its failure before its check, and the one that counts now.
@@ -166,6 +168,9 @@ class Checks:
     def note_start(self, entry: Entry, start_s: float) -> None:
         self.has_crashed_before = self.is_check_of_crash(entry)
         self.sequence.add(entry["item"])
+        self.is_short_crash_check = self.has_crashed_before and self.is_order_in_doubt(entry)
+        if self.is_short_crash_check:
+            self.journal.keep_open_crash_checks(1)
         self.sequence.board.begin(self.sequence.last)
         self.sequence.board.groups[self.sequence.last] = entry.get("whole_group", 0)
         self.gaps.note_start(entry.get("whole_group", 0))
@@ -206,6 +211,8 @@ class Checks:
             doubted[position] = ("doubtful" in result) * (DOUBTED | kind)
 
     def note_end(self, entry: Entry, result: Result, seconds: float, start_s: float) -> None:
+        if self.is_short_crash_check:
+            self.journal.keep_open_crash_checks(-1)
         self.sequence.took(entry["item"], seconds)
         self.times.note(entry["item"], entry.get("whole_group", 0), seconds)
         self.start_s = start_s
@@ -262,7 +269,7 @@ class Checks:
         self.sequence.board.counted[self.sequence.last] = checksum(failure)
         if is_known or entry.get("in_order"):
             self.journal.keep_confirmed(failure)
-        if not is_known and not self.is_second_opinion(entry) and self.lacks_other_files(entry):
+        if not is_known and self.is_order_in_doubt(entry):
             self.journal.keep_unchecked(item.nodeid)
 
     def judge_skip(self, entry: Entry, item: pytest.Item, result: Result) -> None:
@@ -286,9 +293,10 @@ class Checks:
         is_first = entry.get("in_order") and not (entry.get("wide") or entry.get("confirms") or self.was_skipped)
         return bool(is_first) and result["outcome"] != "failed" and self.sequence.lacks_company(entry["item"])
 
-    def is_second_opinion(self, entry: Entry) -> bool:
-        """Whether another worker has checked this failure already."""
-        return bool(entry.get("confirms")) and not self.context.only_worker
+    def is_order_in_doubt(self, entry: Entry) -> bool:
+        """Whether the test lacks earlier ones here, and no other worker has checked it already."""
+        is_second_opinion = entry.get("confirms") and not self.context.only_worker
+        return not is_second_opinion and self.lacks_other_files(entry)
 
     def lacks_other_files(self, entry: Entry) -> bool:
         sequence = self.sequence
@@ -343,6 +351,9 @@ class WholeChecks(Checks):
 
     def is_forgotten(self, entry: Entry) -> bool:
         return self.may_doubt and super().is_forgotten(entry)
+
+    def is_order_in_doubt(self, entry: Entry) -> bool:
+        return False
 
     def note_pass(self, entry: Entry, item: pytest.Item) -> None:
         """The order was not the cause."""

@@ -189,6 +189,10 @@ class Journal:
     def keep_unchecked(self, nodeid: str) -> None:
         self.append({"unchecked": nodeid})
 
+    def keep_open_crash_checks(self, change: int) -> None:
+        """Counts the checks of crashes that lack earlier tests: 1 as one begins, and -1 if its process survives."""
+        self.append({"open_crash_checks": change})
+
     def keep_shared_database(self, name: str) -> None:
         self.append({"shared_database": name})
 

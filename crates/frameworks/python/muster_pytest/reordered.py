@@ -62,8 +62,8 @@ def tell_timed(passed: list[str]) -> None:
         sys.stderr.write(f"muster: the same happened to {len(passed) - limits.REORDERED_TOLD_MAX} more tests\n")
 
 
-def tell_unchecked(failed: set[str], is_local: bool) -> None:
-    if failed:
-        tests = "1 failure" if len(failed) == 1 else f"{len(failed)} failures"
+def tell_unchecked(failed: set[str], has_crash: bool, is_local: bool) -> None:
+    failures = "1 failure" if len(failed) == 1 else f"{len(failed)} failures"
+    if tests := " and ".join([failures] * bool(failed) + ["a crash"] * has_crash):
         cure = "--slots 1" if is_local else "--slots 1 without a cluster"
         sys.stderr.write(f"muster: not all earlier tests ran before {tests}. If pytest has another result, use {cure}.\n")

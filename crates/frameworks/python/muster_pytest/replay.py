@@ -115,7 +115,9 @@ class Replay:
         reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
         reordered.tell_timed([record["timed"] for record in self.found if "timed" in record])
         plugin: Any = self.config.pluginmanager.get_plugin("muster")
-        reordered.tell_unchecked({record["unchecked"] for record in self.found if "unchecked" in record}, plugin.context.only_worker)
+        unchecked = {record["unchecked"] for record in self.found if "unchecked" in record}
+        has_crash = sum(record.get("open_crash_checks", 0) for record in self.found) > 0
+        reordered.tell_unchecked(unchecked, has_crash, plugin.context.only_worker)
         databases.tell({record["shared_database"] for record in self.found if "shared_database" in record})
         unrestored.tell([record["unrestored"] for record in self.found if "unrestored" in record])
         editable.tell(name for record in self.found for name in record.get("lacking", ()))
