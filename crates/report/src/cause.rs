@@ -5,13 +5,11 @@ use std::sync::LazyLock;
 use muster_proto::v1::{AttemptReport, Outcome, TaskRow};
 use regex::Regex;
 
+use crate::attempt;
+use crate::crash::Crash;
 use crate::limits::CAUSE_TITLE_CHARS_MAX;
+use crate::pattern::pattern;
 use crate::sanitise::{self, Colours};
-use crate::{attempt, crash};
-
-pub(crate) fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("the pattern is fixed, and tested")
-}
 
 /// Text that differs between executions of the same failure: addresses, temporary directories, ids, times.
 static NOISE: LazyLock<Regex> = LazyLock::new(|| {
@@ -76,7 +74,7 @@ impl Cause {
         Some(cause)
     }
 
-    pub(crate) fn titled(title: String) -> Self {
+    fn titled(title: String) -> Self {
         Self { id: String::new(), title, place: None, fixture: None, chain: Vec::new() }
     }
 
@@ -85,7 +83,8 @@ impl Cause {
         let by_title = |title: String| (Self::titled(title.clone()), title);
         let (end, output) = (attempt::end(report), output(report));
         if report.outcome() == Outcome::Crashed && report.signal != 0 {
-            return crash::cause(name, report, &output);
+            let Crash { title, place, evidence } = Crash::of(name, report, &output);
+            return (Self { place, ..Self::titled(title) }, evidence);
         }
         let end = end.strip_prefix("failed: ").unwrap_or(&end).to_owned();
         // pytest gives the place of the test that asked for the missing fixture.

@@ -6,7 +6,7 @@ use muster_proto::v1::AttemptReport;
 use regex::Regex;
 
 use crate::attempt;
-use crate::cause::{Cause, pattern};
+use crate::pattern::pattern;
 
 const SIGABRT: u32 = 6;
 /// Python prints this for every abort, whatever its reason.
@@ -25,24 +25,32 @@ static PYTHON_PLACE: LazyLock<Regex> =
 static PYTHON_DUMP: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#"(?m)^(  (File|Binary file) "|(Current thread|Thread) 0x|Extension modules: ).*\n"#));
 
-/// Returns the cause without its id, and the text that must be equal within a group.
-pub(crate) fn cause(name: &str, report: &AttemptReport, output: &str) -> (Cause, String) {
-    let panic_place = attempt::place(report);
-    let end = match panic_place {
-        Some(_) => attempt::end(report),
-        None => format!("killed by {}", attempt::signal_name(report.signal)),
-    };
-    let said = LAST_WORDS.find(output).map(|said| said.as_str());
-    let title = said.map_or_else(|| end.clone(), |said| format!("{end}: {said}"));
-    let has_reason = panic_place.is_some() || said.is_some_and(|said| said != PYTHON_ABORT);
-    // A signal from outside, such as SIGTERM, finds Python at any line.
-    let place = panic_place.or_else(|| said.and_then(|_| python_place(output)));
-    let mut evidence = place.as_ref().map_or_else(|| title.clone(), |place| format!("{title}\n{place}"));
-    // A program prints its reason before it aborts, but that may be in any line.
-    if report.signal == SIGABRT && !has_reason {
-        evidence.push_str(&PYTHON_DUMP.replace_all(output, "").replace(name, ""));
+pub(crate) struct Crash {
+    pub(crate) title: String,
+    pub(crate) place: Option<String>,
+    /// Text that must be equal for crashes of the same cause.
+    pub(crate) evidence: String,
+}
+
+impl Crash {
+    pub(crate) fn of(name: &str, report: &AttemptReport, output: &str) -> Self {
+        let panic_place = attempt::place(report);
+        let end = match panic_place {
+            Some(_) => attempt::end(report),
+            None => format!("killed by {}", attempt::signal_name(report.signal)),
+        };
+        let said = LAST_WORDS.find(output).map(|said| said.as_str());
+        let title = said.map_or_else(|| end.clone(), |said| format!("{end}: {said}"));
+        let has_reason = panic_place.is_some() || said.is_some_and(|said| said != PYTHON_ABORT);
+        // A signal from outside, such as SIGTERM, finds Python at any line.
+        let place = panic_place.or_else(|| said.and_then(|_| python_place(output)));
+        let mut evidence = place.as_ref().map_or_else(|| title.clone(), |place| format!("{title}\n{place}"));
+        // A program prints its reason before it aborts, but that may be in any line.
+        if report.signal == SIGABRT && !has_reason {
+            evidence.push_str(&PYTHON_DUMP.replace_all(output, "").replace(name, ""));
+        }
+        Self { title, place, evidence }
     }
-    (Cause { place, ..Cause::titled(title) }, evidence)
 }
 
 fn python_place(output: &str) -> Option<String> {

@@ -12,6 +12,7 @@ pub mod json_words;
 pub mod limits;
 pub mod node_json;
 pub mod page;
+mod pattern;
 pub mod plural;
 pub mod sanitise;
 pub mod status_json;

@@ -27,8 +27,10 @@ fn compiler_in_a_test_misses_no_jobserver() {
     #[expect(unsafe_code, reason = "only this child may inherit the pipe")]
     // SAFETY: the closure makes two system calls.
     unsafe {
-        command
-            .pre_exec(move || Ok(fcntl_setfd(&reader, FdFlags::empty()).and(fcntl_setfd(&writer, FdFlags::empty()))?));
+        command.pre_exec(move || {
+            fcntl_setfd(&reader, FdFlags::empty())?;
+            Ok(fcntl_setfd(&writer, FdFlags::empty())?)
+        });
     }
     project.sandbox.start_command("run", command).wait().exits(0).says("1 passed").does_not_say("jobserver");
 }
