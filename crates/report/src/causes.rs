@@ -210,7 +210,9 @@ mod tests {
     #[test]
     fn abort_for_an_unknown_reason_needs_equal_output() {
         let cases = [("a", "no size"), ("b", "no name"), ("c", "no size")];
-        assert_eq!(counts(&cases.map(|(_, text)| crash(6, text))), [2, 1]);
+        for signal in [4, 5, 6] {
+            assert_eq!(counts(&cases.map(|(_, text)| crash(signal, text))), [2, 1]);
+        }
         assert_eq!(counts(&cases.map(|(test, text)| crash(6, &(dump("Aborted", 3, test) + text)))), [2, 1]);
     }
 

@@ -8,7 +8,8 @@ use regex::Regex;
 use crate::attempt;
 use crate::pattern::pattern;
 
-const SIGABRT: u32 = 6;
+/// SIGILL, SIGTRAP and SIGABRT. Programs raise these on purpose, after they have printed why.
+const DELIBERATE: [u32; 3] = [4, 5, 6];
 /// Python prints this for every abort, whatever its reason.
 const PYTHON_ABORT: &str = "Fatal Python error: Aborted";
 
@@ -45,8 +46,8 @@ impl Crash {
         // A signal from outside, such as SIGTERM, finds Python at any line.
         let place = panic_place.or_else(|| said.and_then(|_| python_place(output)));
         let mut evidence = place.as_ref().map_or_else(|| title.clone(), |place| format!("{title}\n{place}"));
-        // A program prints its reason before it aborts, but that may be in any line.
-        if report.signal == SIGABRT && !has_reason {
+        // The reason may be in any line.
+        if DELIBERATE.contains(&report.signal) && !has_reason {
             evidence.push_str(&PYTHON_DUMP.replace_all(output, "").replace(name, ""));
         }
         Self { title, place, evidence }
