@@ -353,6 +353,7 @@ class WholeChecks(Checks):
         return self.may_doubt and super().is_forgotten(entry)
 
     def is_order_in_doubt(self, entry: Entry) -> bool:
+        """In one process, the first crash has already happened in pytest's order."""
         return False
 
     def note_pass(self, entry: Entry, item: pytest.Item) -> None:

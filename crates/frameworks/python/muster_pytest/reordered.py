@@ -64,6 +64,7 @@ def tell_timed(passed: list[str]) -> None:
 
 def tell_unchecked(failed: set[str], has_crash: bool, is_local: bool) -> None:
     failures = "1 failure" if len(failed) == 1 else f"{len(failed)} failures"
-    if tests := " and ".join([failures] * bool(failed) + ["a crash"] * has_crash):
+    tests = " and ".join(words for words, applies in ((failures, bool(failed)), ("a crash", has_crash)) if applies)
+    if tests:
         cure = "--slots 1" if is_local else "--slots 1 without a cluster"
         sys.stderr.write(f"muster: not all earlier tests ran before {tests}. If pytest has another result, use {cure}.\n")
