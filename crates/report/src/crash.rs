@@ -35,6 +35,7 @@ pub(crate) struct Crash {
 
 impl Crash {
     pub(crate) fn of(name: &str, report: &AttemptReport, output: &str) -> Self {
+        // A crash has a place only if its message names a panic.
         let panic_place = attempt::place(report);
         let end = match panic_place {
             Some(_) => attempt::end(report),

@@ -38,7 +38,7 @@ pub fn fatal_panic(output: &[u8]) -> Option<Panic> {
     last_of_threads.into_values().min_by_key(|(number, _)| *number).map(|(_, panic)| panic)
 }
 
-/// Returns the first panic. In a process that aborts, later ones only say that it cannot unwind.
+/// Returns the first panic. In a process that aborts, later ones are usually its consequences.
 pub fn first_panic(output: &[u8]) -> Option<Panic> {
     panics(output).next().map(|(_, panic)| panic)
 }
