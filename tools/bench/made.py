@@ -38,17 +38,25 @@ class Place:
             (at / path).write_text(text)
         return at
 
-    def seconds(self, at: Path, argv: list[str]) -> float:
-        """Wall time of a green run without history; infinite if it was stopped at the limit."""
+    def seconds(self, at: Path, argv: list[str], history: Path | None = None) -> float:
+        """Wall time of a green run; infinite if it was stopped at the limit. `history` is a copy of muster's state to begin with."""
         log = self.work / "log.txt"
         shutil.rmtree(self.work / "state", ignore_errors=True)
+        if history:
+            shutil.copytree(history, self.work / "state")
         ended = measured.run(argv, at, self.env, log, LIMIT_S)
         if ended.code:
             sys.exit(f"{at.name}, {argv[:2]}: exit code {ended.code}:\n{log.read_text()[-2000:]}")
         return math.inf if ended.code is None else ended.wall_s
 
-    def row(self, at: Path, commands: Sequence[list[str]], rounds: int) -> str:
+    def history_of(self, at: Path, argv: list[str]) -> Path:
+        """Runs a command, and returns the state that muster has afterwards."""
+        self.seconds(at, argv)
+        shutil.rmtree(self.work / "history", ignore_errors=True)
+        return (self.work / "state").rename(self.work / "history")
+
+    def row(self, at: Path, commands: Sequence[list[str]], rounds: int, history: Path | None = None) -> str:
         """The shortest time of each command, as a row of a table."""
-        times = [[self.seconds(at, argv) for argv in commands] for _ in range(rounds)]
+        times = [[self.seconds(at, argv, history) for argv in commands] for _ in range(rounds)]
         cells = (f"{seconds:.2f}" if seconds < math.inf else f"over {LIMIT_S}" for seconds in map(min, zip(*times, strict=True)))
         return f"| {at.name} | {' | '.join(cells)} |"

@@ -45,6 +45,7 @@ mod pytest_loads;
 mod pytest_many_slots;
 mod pytest_max_fail;
 mod pytest_moved;
+mod pytest_no_fork;
 mod pytest_options;
 mod pytest_order;
 mod pytest_output;

@@ -8,10 +8,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures::future::OptionFuture;
 use muster_client::{Client, connect_unix};
 use muster_coordinator::{Config, Coordinator, LocalRecovery, ServeError};
+use muster_core::history;
 use muster_core::limits::SESSION_LEASES_MAX;
 use muster_core::state::Run;
 use muster_proto::layout::DataDir;
-use muster_proto::v1::{AttemptReport, CompileAhead, Prepare, ProcessIdentity, RunnersEnded};
+use muster_proto::v1::{AttemptReport, CompileAhead, Prepare, ProcessIdentity, RunnersEnded, TaskSpec};
 use muster_raft::{RaftHandle, RaftOptions, RealDisk};
 use muster_worker::{Control, Liveness, WorkerConfig};
 use tokio::sync::{OnceCell, mpsc, oneshot, watch};
@@ -135,6 +136,13 @@ impl Host {
             let goes_on = |run: &&Run| run.sealed() || self.coordinator.is_watched(run.key()) || comes(run);
             state.live_runs().filter(goes_on).map(|run| run.id().to_owned()).collect()
         })
+    }
+
+    /// Returns the mean duration of each task in earlier runs of the project, in microseconds.
+    pub(crate) fn durations(&self, project: &str, tasks: &[TaskSpec]) -> Vec<Option<u64>> {
+        let known = self.raft.read(|state| state.history().clone());
+        let mean_us = |task: &TaskSpec| Some(known.get(history::key(project, &task.name))?.mean_us);
+        tasks.iter().map(|task| mean_us(task).filter(|us| *us > 0)).collect()
     }
 
     /// Has the worker load the runner of a run. The receiver resolves when that process has ended, or with an error if

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 
 use futures::future::BoxFuture;
 use muster_client::{Client, ClientError, Connector};
-use muster_proto::v1::{CompileAhead, Prepare, RunnersEnded};
+use muster_proto::v1::{CompileAhead, Prepare, RunnersEnded, TaskSpec};
 use muster_report::plural::counted;
 use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot, watch};
 
@@ -184,6 +184,14 @@ impl Session {
         match &*self.role.lock().await {
             Role::Hosting(host) => host.live_runs(coming).into_iter().filter(|run| run != own).collect(),
             _ => Vec::new(),
+        }
+    }
+
+    /// See [`Host::durations`]. All are unknown if another process hosts.
+    pub(crate) async fn durations(&self, project: &str, tasks: &[TaskSpec]) -> Vec<Option<u64>> {
+        match &*self.role.lock().await {
+            Role::Hosting(host) => host.durations(project, tasks),
+            _ => vec![None; tasks.len()],
         }
     }
 

@@ -67,6 +67,7 @@ run: tests may have changed either.
     ahead.py        ... and has other processors rewrite them
     handover.py     what runners that load the suite themselves are told
     early.py        ... and whether they begin before the template has loaded it
+    offer.py        ... or whether the template runs the tests, to save that time
 
     child.py        turns a process into the runner of a slot
     nodes.py        what the hooks of pytest-xdist are shown of a worker

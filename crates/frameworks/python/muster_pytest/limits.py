@@ -172,6 +172,8 @@ BOTTLENECK_SHARE = 0.5
 HANDOVER_LOOK_MS = 10
 # Pause between two looks for threads and connections while the suite is loaded, as a multiple of the time of one.
 EARLY_LOOK_PAUSES = 200
+# With more tests, a template does not offer to run them itself. This keeps the offer within one frame.
+OFFER_TESTS_MAX = 100_000
 # A suite gets no head start if it would be too slow with this time for each test.
 QUICK_TEST_MS = 2
 # The search for lists of tests that plugins keep: how many objects it visits, and how deep. The same for one entry.

@@ -8,7 +8,7 @@ import pytest
 from _pytest.compat import get_real_func
 from _pytest.unittest import TestCaseFunction
 
-from muster_pytest import inputs, limits, order, outcome, reordered, scopes, wire
+from muster_pytest import inputs, limits, offer, order, outcome, reordered, scopes, wire
 
 
 def clean(text):
@@ -175,13 +175,16 @@ class Listener:
             self.send({"type": "items", "items": batch})
 
     def finish(self, message):
-        """The last message, `done` or `failed`; only the first counts."""
+        """The last message, `done` or `failed`; only the first counts. Returns true if its offer is accepted."""
         if self.done:
-            return
+            return False
         self.done = True
         self.send(message)
-        if self.connection is not None:
-            self.connection.close()
-            self.connection = None
+        if self.connection is None:
+            return False
+        is_accepted = "offer" in message and offer.is_accepted(self.connection)
+        self.connection.close()
+        self.connection = None
+        return is_accepted
 
 

@@ -9,7 +9,7 @@ import pytest
 from muster_pytest import again, anew, bundle, capture, child, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
 from muster_pytest import artifacts, bottlenecks, clients, contacts, early, guards, junit, rewriting, scheduler, skips, snapshots, timing
-from muster_pytest import services, shared_setups, takers, worker_files
+from muster_pytest import offer, services, shared_setups, takers, worker_files
 from muster_pytest.ahead import Helpers
 from muster_pytest.data_programs import DataPrograms
 from muster_pytest.drivers import Drivers
@@ -285,8 +285,8 @@ class Plugin:
         exact = bool(why or self.context.one_slot or self.listing.one_process)
         if why and role == "template" and not self.has_spawned and forking.is_quicker_alone(self.context, self.began):
             self.whole, why = True, ""
-        if role != "runner":
-            self.tell(session, failed, why)
+        if role != "runner" and self.tell(session, failed, why):
+            self.whole, why = True, ""
         # After a full collection, no forked runner's collector looks at the suite soon, which would copy its pages.
         self.loading.stop(garbage.ALL if role == "template" and not (failed or why or self.whole) else garbage.YOUNG)
         if failed:
@@ -335,7 +335,7 @@ class Plugin:
         return guards.reason(session, wants_workers=wants_workers) or self.role.reason_for_one_process()
 
     def tell(self, session, failed, why):
-        """The list of tests, to whoever wants it."""
+        """The list of tests, to whoever wants it. Returns true if muster then wants all of them to run in this process."""
         listing, listener = self.listing, self.listener
         # Other processes will load the suite again.
         more = {"rewrites": bool(rewriting.asked_by(session.config))}
@@ -354,9 +354,11 @@ class Plugin:
         for problem in problems:
             listener.send(problem)
         message = {"type": "done", "items": len(tests), "problems": len(problems), "deselected": listing.deselected}
+        if why and not self.wishes.processes and offer.is_possible(self.context, len(tests)):
+            message["offer"] = offer.terms(tests, self.context, self.began)
         if why and not self.wishes.processes and early.is_possible(session.config, self.context):
             why += early.advice(self.began)
-        listener.finish({**message, "fork": not (failed or why), "why": why})
+        return listener.finish({**message, "fork": not (failed or why), "why": why})
 
     def join(self, session):
         """Ends as the controller of all workers of a cluster."""

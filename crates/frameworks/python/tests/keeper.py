@@ -304,6 +304,8 @@ class Keeper:
             if message is None:
                 break
             self.listing.append(message)
+            if "offer" in message:
+                break
         channel.close()
 
     def names(self):

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Deserializer};
 
+use super::offer::Offer;
 use crate::limits::{
     LISTING_ITEMS_MAX, LISTING_LINES_MAX, LISTING_PROBLEM_BYTES_MAX, LISTING_PROBLEMS_MAX, RUNNER_FRAME_BYTES_MAX,
 };
@@ -211,6 +212,8 @@ pub struct Done {
     /// Why not.
     #[serde(deserialize_with = "or_default")]
     pub why: String,
+    /// Present if the process waits for an answer.
+    pub offer: Option<Offer>,
 }
 
 /// Reason why the framework cannot run any test.
@@ -413,7 +416,7 @@ mod tests {
         assert_eq!(listing.problems[0].text, "ImportError");
         assert_eq!(
             listing.end,
-            End::Done(Done { items: 2, problems: 1, deselected: 7, fork: true, why: String::new() })
+            End::Done(Done { items: 2, problems: 1, deselected: 7, fork: true, ..Done::default() })
         );
     }
 

@@ -14,6 +14,7 @@ pub mod listed;
 pub mod listing;
 mod load_error;
 pub mod names;
+pub mod offer;
 mod plugin;
 mod processes;
 pub mod python;

@@ -12,7 +12,7 @@ use muster_frameworks::pytest::listing::{End, Listing, ListingError, Receiver};
 use muster_proto::Bytes;
 use muster_proto::v1::{Prepare, RunContext, RunnersEnded};
 use tokio::io::AsyncReadExt;
-use tokio::net::UnixListener;
+use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::oneshot;
 use tokio::time::MissedTickBehavior;
 
@@ -61,14 +61,14 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
     let received = receive(&follow.session, &mut follow.said, reports, listener, &mut loaded.ended, began).await;
     drop(socket);
     match received {
-        Ok(Listing { end: End::Failed(failed), .. }) => {
+        Ok((Listing { end: End::Failed(failed), .. }, _)) => {
             // The process prints the reason when it ends, which happens now.
             let has_ended = tokio::time::timeout(COLLECT_END_WAIT_MAX, &mut loaded.ended).await.is_ok();
             tell_printed(reports, &loaded.printed, u64::MAX);
             follow.loaded = (!has_ended && stays).then_some(loaded);
             Err(verdict::cannot_run(&failed))
         }
-        Ok(listing) => {
+        Ok((listing, stream)) => {
             tell_printed(reports, &loaded.printed, listing.header.printed_bytes);
             loaded.printed.skip();
             let will_run = listing.is_loaded() && !listing.items.is_empty();
@@ -77,7 +77,7 @@ pub(super) async fn collect(follow: &mut Follow<'_>, run: RunContext) -> Result<
                 reports.tell(Event::Say("WARNING pytest did not end after it had listed the tests, and was killed"));
             }
             follow.loaded = (stays || !will_run).then_some(loaded);
-            Ok(Collected { listing, took: began.elapsed(), on: None })
+            Ok(Collected { listing, took: began.elapsed(), on: None, connection: Some(stream) })
         }
         Err(stopped) => {
             let program = run.runner.as_ref().map(suite::program).unwrap_or_default();
@@ -146,7 +146,7 @@ async fn receive(
     listener: UnixListener,
     ended: &mut oneshot::Receiver<RunnersEnded>,
     began: Instant,
-) -> Result<Listing, Stopped> {
+) -> Result<(Listing, UnixStream), Stopped> {
     let seen = ListingProgress::default();
     let reading = read(listener, &seen);
     let failed = session.failed();
@@ -201,7 +201,7 @@ async fn how_it_ended(
 }
 
 /// Waits for the connection and reads the listing from it.
-async fn read(listener: UnixListener, seen: &ListingProgress) -> Result<Listing, Stopped> {
+async fn read(listener: UnixListener, seen: &ListingProgress) -> Result<(Listing, UnixStream), Stopped> {
     let (mut stream, _) = listener.accept().await.map_err(Stopped::Unconnected)?;
     let mut receiver = Receiver::default();
     let mut buffer = vec![0; COLLECT_READ_BYTES];
@@ -214,13 +214,12 @@ async fn read(listener: UnixListener, seen: &ListingProgress) -> Result<Listing,
         seen.bytes.set(seen.bytes.get() + count as u64);
         seen.items.set(receiver.items());
     }
-    receiver.finish().map_err(Stopped::Unreadable)
+    Ok((receiver.finish().map_err(Stopped::Unreadable)?, stream))
 }
 
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncWriteExt;
-    use tokio::net::UnixStream;
 
     use super::*;
     use crate::host::ProjectDir;
@@ -248,7 +247,7 @@ mod tests {
         let receive = receive(&session, &mut said, &mut reports, listener, &mut ended, Instant::now());
         tokio::select! {
             biased;
-            received = receive => received,
+            received = receive => received.map(|(listing, _)| listing),
             () = async { play.await; std::future::pending().await } => unreachable!("it waits"),
         }
     }

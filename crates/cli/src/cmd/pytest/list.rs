@@ -15,7 +15,7 @@ use super::collect::{cannot_list, collect};
 use super::collected::Collected;
 use super::joint::Joint;
 use super::remote::collect_on_worker;
-use super::{quick, suite, verdict};
+use super::{offer, quick, suite, verdict};
 use crate::args::RunArgs;
 use crate::args::needs::Need;
 use crate::cmd::draft::{Draft, Goal};
@@ -48,7 +48,7 @@ impl Request {
 /// Lists the tests of a run, and adds the suite's own settings to the options of a new run.
 pub(in crate::cmd) async fn list_for(draft: &mut Draft<'_>, request: &Request) -> Result<Selected, Failure> {
     let in_copy = draft.copies_files();
-    let collected = load(draft, request.head_start).await?;
+    let collected = load(draft, request).await?;
     let (Listing { header, items, .. }, options) = (&collected.listing, draft.options().clone());
     let done = accept(draft.follow().await?, &collected.listing, &options).await?;
     let group_by = match header.one_process.is_empty() {
@@ -128,7 +128,7 @@ fn written(header: &Header, options: &RunOptions, root: &Path) -> Vec<PathBuf> {
 }
 
 /// Has the suite loaded, with the environment and files that its tests will have.
-async fn load(draft: &mut Draft<'_>, head_start: Duration) -> Result<Collected, Failure> {
+async fn load(draft: &mut Draft<'_>, request: &Request) -> Result<Collected, Failure> {
     let on_worker = draft.options().runner.as_ref().is_some_and(|spec| spec.listed_by_worker);
     let installing = OptionFuture::from((!on_worker).then(|| install_plugin(&draft.context.place)));
     let (entry, follow) = tokio::join!(installing, draft.follow());
@@ -156,16 +156,21 @@ async fn load(draft: &mut Draft<'_>, head_start: Duration) -> Result<Collected, 
     let is_new_here = matches!(draft.goal, Goal::Run { existing: None, .. }) && draft.context.place.cluster.is_none();
     let follow = draft.follow().await?;
     let mut context = context_of(&follow.run_id, &options);
-    if let Some(runner) = context.runner.as_mut().filter(|_| is_new_here) {
-        quick::advise(&follow.session, &options, runner, head_start).await;
-    }
+    let has_own_time = match context.runner.as_mut().filter(|_| is_new_here) {
+        Some(runner) => quick::advise(&follow.session, &options, runner, request.head_start).await,
+        None => false,
+    };
     if let (Some(runner), Some(entry)) = (&mut context.runner, entry) {
         pytest::fill_in(&mut runner.argv, &entry);
     }
     let began = SystemTime::now();
     let collected = collect(follow, context).await;
     follow.fetch.listing = Some(began..SystemTime::now());
-    collected
+    let mut collected = collected?;
+    let group_by = request.group_by.or_as_distributed(&collected.listing.header.dist);
+    // The same tests may be far slower with the options of this command.
+    offer::answer(draft, &mut collected, group_by, !has_own_time).await?;
+    Ok(collected)
 }
 
 /// Installs the plugin on another thread, so that the coordinator can start meanwhile.

@@ -11,6 +11,7 @@ mod ends;
 mod joint;
 mod list;
 mod loaded;
+mod offer;
 mod quick;
 mod remote;
 mod slots;

@@ -9,17 +9,24 @@ use crate::host::Session;
 use crate::limits::{QUICK_RUNS_LOOKED_AT, QUICK_TASK_TIME_US_MAX};
 
 /// Has all tests run in the process that loads them, if the same command took almost no time here before. Without
-/// such a run, the first runner gets a head start.
-pub(super) async fn advise(session: &Session, options: &RunOptions, runner: &mut RunnerSpec, head_start: Duration) {
+/// such a run, the first runner gets a head start. Returns true if the time of this command is known.
+pub(super) async fn advise(
+    session: &Session,
+    options: &RunOptions,
+    runner: &mut RunnerSpec,
+    head_start: Duration,
+) -> bool {
     let newest = ListRunsRequest { limit: QUICK_RUNS_LOOKED_AT, live_only: false };
     // If this fails, the next request fails too, and that error is reported.
-    let Ok(client) = session.client().await else { return };
+    let Ok(client) = session.client().await else { return false };
     let runs = client.list(newest).await.map(|reply| reply.runs).unwrap_or_default();
-    match runs.iter().find(|run| is_same(run, options)) {
+    let last = runs.iter().find(|run| is_same(run, options)).filter(|run| is_typical(run));
+    match last {
         Some(run) if was_quick(run, head_start) => pytest::run_in_one_process(runner),
-        Some(run) if is_typical(run) => pytest::expect_test_time(runner, run.task_time_us),
-        _ => pytest::allow_head_start(runner, head_start),
+        Some(run) => pytest::expect_test_time(runner, run.task_time_us),
+        None => pytest::allow_head_start(runner, head_start),
     }
+    last.is_some()
 }
 
 fn is_same(run: &RunSummary, options: &RunOptions) -> bool {

@@ -238,7 +238,7 @@ async fn judge(follow: &mut Follow<'_>, run: &RunSummary, row: &TaskRow, began: 
             Err(verdict::cannot_run(&failed))
         }
         Ok((listing, _)) => {
-            let collected = Collected { listing, took: began.elapsed(), on: Some(worker) };
+            let collected = Collected { listing, took: began.elapsed(), on: Some(worker), connection: None };
             Ok(Outcome::Listed(Box::new(collected)))
         }
         Err(error) if listed => Err(Failure::collect(format!("cannot use the list of tests from {worker}: {error}"))),

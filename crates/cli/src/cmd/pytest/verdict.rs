@@ -67,7 +67,7 @@ fn not_loaded(listing: &Listing, count: u64) -> Failure {
 }
 
 /// Returns a line such as `1,386 tests collected in 3.6 s (12 deselected)` or `7 tests collected on w2 in 3.6 s`.
-pub(super) fn collected(Collected { listing, took, on }: &Collected, done: &Done) -> String {
+pub(super) fn collected(Collected { listing, took, on, .. }: &Collected, done: &Done) -> String {
     let tests = if listing.items.len() == 1 { "test" } else { "tests" };
     let on = on.as_ref().map(|worker| format!(" on {worker}")).unwrap_or_default();
     let mut text =
@@ -96,7 +96,7 @@ mod tests {
             problems: problems.len() as u64,
             deselected,
             fork: true,
-            why: String::new(),
+            ..Done::default()
         };
         Listing { items, problems, end: End::Done(done), ..Listing::default() }
     }
@@ -131,7 +131,8 @@ mod tests {
     #[test]
     fn headline_counts_deselected_tests() {
         let shown = |listing: Listing, on: Option<&str>, deselected| {
-            let collected_there = Collected { listing, took: Duration::from_millis(3_600), on: on.map(str::to_owned) };
+            let collected_there =
+                Collected { listing, took: Duration::from_millis(3_600), on: on.map(str::to_owned), connection: None };
             collected(&collected_there, &Done { deselected, ..Done::default() })
         };
         assert_eq!(shown(listing(&["a"], &[], 0), None, 0), "1 test collected in 3.60 s");
