@@ -409,3 +409,14 @@ fn slow_batch_is_not_taken_for_a_hang() {
         .says("40 selected = 40 passed")
         .says("attempts were interrupted");
 }
+
+#[test]
+fn interrupted_batch_counts_its_time_once() {
+    for end in ["exec sleep 1000", "sleep 1 && kill -9 $$"] {
+        let sandbox = shared("junit", &format!("[ $# -gt 3 ] && mkdir once && {end}; cases"));
+        sandbox.run("run --framework x --slots 1 --timeout 2s --grace 0s").says("attempts were interrupted");
+        let run = sandbox.last_run();
+        let number = |key: &str| run[key].as_u64().expect("a number");
+        assert!(number("task_time_us") / 1_000 <= number("ended_ms") - number("opened_ms"), "{end}: {run}");
+    }
+}

@@ -114,7 +114,7 @@ impl Keeper {
         } else if in_flight.is_empty() && runner.companion_ms.is_none() {
             self.ended_between_tests(&runner, process);
         }
-        let alone = in_flight.len() == 1;
+        let count = in_flight.len();
         let in_test = !in_flight.is_empty() && !process.is_forsaken() && process.cause() != StopCause::Fenced;
         self.note_batch_end(&in_flight, process);
         for current in in_flight.into_iter().filter(|_| !process.is_forsaken()) {
@@ -126,15 +126,7 @@ impl Keeper {
                 self.doubt_death(current.start)?;
                 continue;
             }
-            let innocent = if alone { None } else { innocent(process, &current, self.is_batched(&current.start)) };
-            let is_libtest = self.is_libtest(&current);
-            let mut exited = crashed(process, &runner, current, is_libtest);
-            if let Some(suspect) = innocent {
-                exited.set_reported(Outcome::Preempted);
-                (exited.suspect, exited.message) = (suspect, why_preempted(process, suspect));
-            } else if is_libtest {
-                add_panic(&mut exited);
-            }
+            let mut exited = self.ended_in_flight(process, &runner, current, count);
             self.circumstances.look(&mut exited);
             self.ended.push(exited);
         }
@@ -153,6 +145,24 @@ impl Keeper {
         self.fall_back_to_template(&run_id, now);
         self.finish_template(now, &run_id);
         Ok(())
+    }
+
+    /// Returns the record of one of the `count` tests that were running when their process ended.
+    fn ended_in_flight(&self, process: &Attempt, runner: &Runner, current: Current, count: usize) -> KeeperExited {
+        let (is_batched, is_libtest) = (self.is_batched(&current.start), self.is_libtest(&current));
+        let innocent = if count == 1 { None } else { innocent(process, &current, is_batched) };
+        let mut exited = crashed(process, runner, current, is_libtest);
+        if is_batched {
+            // All tests of a batch begin with their process, so they share its time.
+            exited.wall_us /= count as u64;
+        }
+        if let Some(suspect) = innocent {
+            exited.set_reported(Outcome::Preempted);
+            (exited.suspect, exited.message) = (suspect, why_preempted(process, suspect));
+        } else if is_libtest {
+            add_panic(&mut exited);
+        }
+        exited
     }
 
     fn is_libtest(&self, current: &Current) -> bool {
