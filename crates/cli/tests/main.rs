@@ -39,6 +39,7 @@ mod pytest_hangs;
 mod pytest_head_start;
 mod pytest_hooks;
 mod pytest_junit;
+mod pytest_last_run;
 mod pytest_launch;
 mod pytest_leaks;
 mod pytest_loads;

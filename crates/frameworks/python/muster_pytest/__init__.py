@@ -50,6 +50,7 @@ run: tests may have changed either.
     last_worker.py  ... and those that leave their teardown to the last worker
     loops.py        ... or a loop over the tests that is not pytest's
 
+    last_run.py     whether the tests were too quick last time to be divided
     template.py     forks runners; at the end is their controller
     forking.py      whether forking is safe, and forking
     opened.py       what the suite has opened while it was loaded

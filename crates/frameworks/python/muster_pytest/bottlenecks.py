@@ -22,9 +22,16 @@ class Times:
         self.tests_s = self.longest_s = self.repeated_s = 0.0
         # The seconds and the first test of each group that stays whole.
         self.groups: dict[int, tuple[float, str]] = {}
+        # Parts of `tests_s`: the setups of session fixtures by name, and waiting for another slot to begin one.
+        self.setups_s: dict[str, float] = {}
+        self.waited_s = 0.0
+        # The same for the test in flight. They count only if it gets a result.
+        self.pending: dict[str, tuple[float, float]] = {}
 
     def note(self, name: str, group: int, seconds: float) -> None:
         self.tests_s, self.longest_s = self.tests_s + seconds, max(self.longest_s, seconds)
+        for fixture, (setup_s, waited_s) in self.pending.items():
+            self.setups_s[fixture], self.waited_s = setup_s, self.waited_s + waited_s
         if group >= WHOLE_GROUP_MIN:
             before_s, first = self.groups.get(group, (0.0, name))
             self.groups[group] = before_s + seconds, first

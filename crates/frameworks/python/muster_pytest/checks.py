@@ -177,6 +177,7 @@ class Checks:
         doubt = self.sequence.board.doubted[self.sequence.last]
         self.has_failed_before = bool(doubt) or not self.repairs.directory
         self.traces.begin(start_s)
+        self.times.pending.clear()
         self.is_only_timed, self.was_skipped = bool(doubt & ONLY_TIMED), bool(doubt & SKIPPED)
         self.was_in_order = self.lacks_data = False
         if doubt:

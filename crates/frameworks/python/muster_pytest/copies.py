@@ -44,6 +44,11 @@ def is_same_everywhere(fixture: pytest.FixtureDef[object], item: Any) -> bool:
     return not any(each.scope == "session" for name in parameters for each in definitions.get(name, ()))
 
 
+def full_name(fixture: pytest.FixtureDef[object]) -> str:
+    file = getattr(getattr(fixture.func, "__code__", None), "co_filename", "")
+    return f"{file}::{fixture.argname}"
+
+
 def outside_contacts() -> set[object]:
     """Grows when this process runs a command, starts a server, or keeps a connection or a file open."""
     contacts: set[object] = {_usage(resource.RUSAGE_CHILDREN).ru_minflt}
@@ -58,9 +63,8 @@ class Copy:
     """One setup in this runner."""
 
     def __init__(self, directory: str, fixture: pytest.FixtureDef[object]) -> None:
-        file = getattr(getattr(fixture.func, "__code__", None), "co_filename", "")
         self.directory, self.name = directory, fixture.argname
-        self.prefix = f"{PREFIX}{zlib.crc32(os.fsencode(f'{file}::{self.name}')):08x}-"
+        self.prefix = f"{PREFIX}{zlib.crc32(os.fsencode(full_name(fixture))):08x}-"
         self.path = f"{directory}/{self.prefix}{_getpid()}"
         # Plugins keep their workers apart, and so does a fixture that asks for its worker.
         self.may_be_shared = gathering.is_own(fixture.func) and "worker_id" not in fixture.argnames

@@ -29,6 +29,8 @@ PRIVATE = (
     "MUSTER_NO_FORK",
     "MUSTER_INDEPENDENT",
     "MUSTER_TEST_MS",
+    "MUSTER_LAST_RUN",
+    "MUSTER_LAST_TESTS",
     "MUSTER_HEAD_START_MS",
     "MUSTER_LIST_SHAPE",
     "MUSTER_BUNDLE",
@@ -81,8 +83,12 @@ class Context:
         self.independent = bool(given.get("MUSTER_INDEPENDENT"))
         # How long all tests took together in the last run; 0 if that is not known.
         self.test_s = int(given.get("MUSTER_TEST_MS") or 0) / 1000
+        # The id of that run, and the number of its tests.
+        self.last_run, self.last_tests = given.get("MUSTER_LAST_RUN", ""), int(given.get("MUSTER_LAST_TESTS") or 0)
         # For up to this time, only the first runner gets tests.
         self.head_start_ms = int(given.get("MUSTER_HEAD_START_MS") or 0) if self.role == "template" else 0
+        # Tests that take less time together are not divided. 0 unless the run is new and local.
+        self.quick_s = self.head_start_ms / 1000
         self.move = Move(given.get("MUSTER_ORIGINAL_ROOT", ""), given.get("MUSTER_WORKER_ROOT", ""))
         self.list_shape = shape.Listed(given.get("MUSTER_LIST_SHAPE", ""), self.move)
         # Whether the template writes a bundle of its reports.

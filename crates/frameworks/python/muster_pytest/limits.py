@@ -172,6 +172,14 @@ BOTTLENECK_SHARE = 0.5
 HANDOVER_LOOK_MS = 10
 # Pause between two looks for threads and connections while the suite is loaded, as a multiple of the time of one.
 EARLY_LOOK_PAUSES = 200
+# The time of the last run says nothing about a list that is more than this many times as long.
+LAST_RUN_GROWTH_MAX = 2
+# Assumed share by which a session fixture slows down when several processes set it up at once.
+SETUP_CONTENTION = 0.1
+# The time of a quicker session fixture is not worth a file in pytest's cache.
+SETUP_REMEMBERED_S = 0.1
+# Number of runs whose times are kept there. muster looks no further back for one of the same command.
+TIMES_REMEMBERED_MAX = 20
 # With more tests, a template does not offer to run them itself. This keeps the offer within one frame.
 OFFER_TESTS_MAX = 100_000
 # A suite gets no head start if it would be too slow with this time for each test.

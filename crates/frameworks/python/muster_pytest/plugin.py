@@ -9,7 +9,7 @@ import pytest
 from muster_pytest import again, anew, bundle, capture, child, elsewhere, environment, fixtures, forking, handover, journal
 from muster_pytest import garbage, imported, loops, measure, old_folders, options, shape, shortcuts, terminal, together, wire, written
 from muster_pytest import artifacts, bottlenecks, clients, contacts, early, guards, junit, rewriting, scheduler, skips, snapshots, timing
-from muster_pytest import offer, services, shared_setups, takers, worker_files
+from muster_pytest import last_run, offer, services, shared_setups, takers, worker_files
 from muster_pytest.ahead import Helpers
 from muster_pytest.data_programs import DataPrograms
 from muster_pytest.drivers import Drivers
@@ -274,6 +274,7 @@ class Plugin:
         if not failed and role != "runner":
             self.listing.one_process = looped or self.reason_for_one_process(session)
             self.listing.scheduled = scheduler.groups(session, self.wishes)
+            last_run.weigh(session.config, self.context, len(self.listing.tests))
             # One slot is exactly pytest, and a single test needs no more.
             is_single = self.context.only_worker and len(self.listing.tests) == 1 and not self.has_spawned
             self.whole = role == "template" and bool(self.context.alone or is_single or self.listing.one_process)

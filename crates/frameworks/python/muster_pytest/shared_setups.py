@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 
 def surround(runner: Any, fixturedef: pytest.FixtureDef[object]) -> Generator[None, Any, None]:
-    began, copy, runner.setups.is_new = _monotonic(), None, True
+    began, waited_s, copy, runner.setups.is_new = _monotonic(), 0.0, None, True
     if not runner.is_whole and runner.context.directory and copies.is_same_everywhere(fixturedef, runner.item):
         copy = copies.Copy(runner.context.directory, fixturedef)
         if runner.has_others:
             copy.let_first_begin(runner.checks.sequence, runner.tests.values())
-        began = _monotonic()
+        waited_s, began = _monotonic() - began, _monotonic()
         copy.begin()
         if runner.has_others and copy.is_taken():
             copy.end(is_made=False)
@@ -35,6 +35,8 @@ def surround(runner: Any, fixturedef: pytest.FixtureDef[object]) -> Generator[No
         raised = (yield).excinfo
     if fixturedef.scope == "session":
         runner.setups.add(_monotonic() - began, fixturedef)
+        if copies.is_same_everywhere(fixturedef, runner.item):
+            runner.checks.times.pending[copies.full_name(fixturedef)] = _monotonic() - began, waited_s
         # Its programs count only if another runner has a copy.
         runner.used_before = usage.now()
     if copy is not None:

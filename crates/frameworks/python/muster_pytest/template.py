@@ -7,7 +7,7 @@ import time
 from functools import partial
 
 from muster_pytest import child, copies, databases, environment, forking, journal, limits, old_folders, pools, sources, terminal, traces
-from muster_pytest import nodes, takers, wire, worker_files
+from muster_pytest import last_run, nodes, takers, wire, worker_files
 from muster_pytest.replay import Replay, records
 from muster_pytest.runner import Runner
 from muster_pytest.whole import FinishedSession, WholeSession
@@ -151,6 +151,7 @@ class Template:
             if self.held is not None:
                 self.held.deaf = False
         replay.end_workers()
+        last_run.remember(config, self.context, [record["times"] for record in found if "times" in record])
         for should_fail, should_stop in (record["stop"] for record in found if "stop" in record):
             self.session.shouldfail = self.session.shouldfail or should_fail
             self.session.shouldstop = self.session.shouldstop or should_stop
@@ -163,6 +164,8 @@ class Template:
             self.held.deaf = False
         self.failures_told = failures_told
         self.exited_well = runner.journal.exited_well
+        if not runner.is_replaced:
+            last_run.remember(self.session.config, self.context, [runner.checks.times.summary()])
         self.raise_if_ended()
 
     def raise_if_ended(self) -> None:

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use muster_proto::Bytes;
 use muster_proto::session_end::{BUNDLE_VARIABLE, CAN_FAIL_VARIABLE, REWRITES_VARIABLE};
-use muster_proto::v1::{EnvVar, RunnerSpec};
+use muster_proto::v1::{EnvVar, RunSummary, RunnerSpec};
 
 use super::plugin::PLUGIN;
 
@@ -91,9 +91,15 @@ pub fn run_in_one_process(spec: &mut RunnerSpec) {
     spec.env.push(EnvVar { key: ONE_PROCESS.into(), value: "1".into() });
 }
 
-/// Tells the suite how long its tests took last time. If it cannot be forked, it weighs that against loading again.
-pub fn expect_test_time(spec: &mut RunnerSpec, us: u64) {
-    spec.env.push(EnvVar { key: "MUSTER_TEST_MS".into(), value: (us / 1_000).to_string().into() });
+/// Tells the suite about the last run of the same command. If it cannot be forked, it weighs that time against loading
+/// again.
+pub fn describe_last_run(spec: &mut RunnerSpec, run: &RunSummary) {
+    let told = [
+        ("MUSTER_LAST_RUN", run.run_id.clone()),
+        ("MUSTER_LAST_TESTS", run.ledger.unwrap_or_default().selected.to_string()),
+        ("MUSTER_TEST_MS", (run.task_time_us / 1_000).to_string()),
+    ];
+    spec.env.extend(told.map(|(key, value)| EnvVar { key: key.into(), value: value.into() }));
 }
 
 /// Lets a small suite begin in one runner, for up to this time.

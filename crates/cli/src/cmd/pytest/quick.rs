@@ -21,19 +21,22 @@ pub(super) async fn advise(
     let Ok(client) = session.client().await else { return false };
     let runs = client.list(newest).await.map(|reply| reply.runs).unwrap_or_default();
     let last = runs.iter().find(|run| is_same(run, options)).filter(|run| is_typical(run));
-    match last {
-        Some(run) if was_quick(run, head_start) => pytest::run_in_one_process(runner),
-        Some(run) => pytest::expect_test_time(runner, run.task_time_us),
-        None => pytest::allow_head_start(runner, head_start),
+    pytest::allow_head_start(runner, head_start);
+    let Some(last) = last else { return false };
+    pytest::describe_last_run(runner, last);
+    if was_quick(last, head_start) {
+        pytest::run_in_one_process(runner);
     }
-    last.is_some()
+    true
 }
 
 fn is_same(run: &RunSummary, options: &RunOptions) -> bool {
-    let argv = |options: &RunOptions| options.runner.as_ref().map(|RunnerSpec { argv, .. }| argv.clone());
-    let before = run.options.as_ref();
-    run.verdict() != Verdict::Unspecified
-        && before.is_some_and(|before| before.cwd == options.cwd && argv(before) == argv(options))
+    // A rerun has only some of the tests, and differs from its run only in the description.
+    let command = |options: &RunOptions| {
+        let argv = options.runner.as_ref().map(|RunnerSpec { argv, .. }| argv.clone());
+        (options.cwd.clone(), argv, options.description.clone())
+    };
+    run.verdict() != Verdict::Unspecified && run.options.as_ref().map(command) == Some(command(options))
 }
 
 /// Returns true if all tests have run to their end, and most have passed. Without their server, they end at once.
