@@ -391,6 +391,8 @@ fn crash_out_of_order_is_tried_again_in_order() {
 #[test]
 fn true_crashes_get_two_attempts_and_few_checks() {
     let Some(suite) = buyers(12, "True") else { return };
+    // At this time for each earlier test, a check could not repeat them all.
+    suite.sandbox.write("test_a.py", suite.sandbox.read("test_a.py") + "    select.select([], [], [], 0.6)\n");
     suite
         .muster(&["--slots", "2"])
         .exits(1)

@@ -301,7 +301,9 @@ class Checks:
 
     def lacks_other_files(self, entry: Entry) -> bool:
         sequence = self.sequence
-        has_all = not self.had_data and sequence.knows_earlier and sequence.can_repeat_all(entry["item"], estimate=True)
+        # Before the check of a crash, the earlier tests without a duration have crashed too, and are not repeated.
+        can_repeat = sequence.knows_earlier and sequence.can_repeat_all(entry["item"], estimate=not self.has_crashed_before)
+        has_all = can_repeat and not self.had_data
         # A worker is not told of tests that need a lock, or for which it has stopped waiting.
         has_all &= sequence.only_worker or sequence.board.begun_before(sequence.last) >= entry.get("index", 0)
         return not (has_all or sequence.is_in_order())
