@@ -1,4 +1,4 @@
-//! Answers a process that cannot be forked, and offers to run all tests itself.
+//! A process that cannot be forked offers to run all tests itself. This module answers it.
 
 use std::collections::BTreeSet;
 
