@@ -118,12 +118,12 @@ pub(super) fn micros(seconds: f64) -> Option<u64> {
 
 /// Returns the position of the first `needle` in `text`.
 pub(super) fn find(text: &[u8], needle: &[u8]) -> Option<usize> {
-    text.windows(needle.len()).position(|window| window == needle)
+    memchr::memmem::find(text, needle)
 }
 
 /// Returns the position of the last `needle` in `text`.
 pub(super) fn rfind(text: &[u8], needle: &[u8]) -> Option<usize> {
-    text.windows(needle.len()).rposition(|window| window == needle)
+    memchr::memmem::rfind(text, needle)
 }
 
 #[cfg(test)]
