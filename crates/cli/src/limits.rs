@@ -141,12 +141,14 @@ pub(crate) const GROWING_SILENT_MAX: Duration = Duration::from_secs(300);
 pub(crate) const GROWING_NEWS_MAX: usize = 64;
 /// Size of the commands of a run's doc tests that are compiled ahead. They must fit into one message to the keeper.
 pub(crate) const COMPILE_AHEAD_BYTES_MAX: usize = 4 << 20;
-/// Number of collections of Go tests whose programs are kept, including the newest.
-pub(crate) const GO_COLLECTIONS_KEPT_MAX: usize = 3;
+/// Number of newest builds of Go whose programs are kept. Those of live runs are kept, too.
+pub(crate) const GO_BUILDS_KEPT_MAX: usize = 3;
+/// Time for which the latest program of a Go package is kept without a run of it.
+pub(crate) const GO_PROGRAM_UNUSED_MAX: Duration = Duration::from_hours(7 * 24);
 
 const _: () = {
     assert!(GROWING_SILENT_MAX.as_millis() * 3 < UNSEALED_SILENT_MS_MAX as u128, "it can be refused for a while");
-    assert!(GO_COLLECTIONS_KEPT_MAX > 0);
+    assert!(GO_BUILDS_KEPT_MAX > 0);
     assert!(COLLECT_TRIES_MAX > 0 && COLLECT_TRIES_MAX < COLLECT_RUNS_MAX);
     assert!(COLLECT_DRAIN.as_millis() < COLLECT_END_WAIT_MAX.as_millis());
     assert!(FINISH_WAIT_SILENT.as_millis() < FINISH_WAIT_MAX.as_millis());

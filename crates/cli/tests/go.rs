@@ -4,6 +4,7 @@
 mod coverage;
 mod fail_fast;
 mod json;
+mod kept;
 mod linking;
 mod notes;
 mod order;
@@ -129,7 +130,7 @@ fn every_test_ends_as_go_has_it() {
     let Some(module) = Module::new("outcomes") else { return };
     module.check(&[]);
     let kept = fs::read_dir(module.sandbox.data("go")).expect("programs are kept").count();
-    assert_eq!(kept, 1);
+    assert_eq!(kept, 2, "the build, and the latest program of each package");
 }
 
 #[test]

@@ -101,6 +101,9 @@ async fn prepare<'a>(draft: &mut Draft<'a>, mut source: Source, mut rules: TestR
     let has_profiles = draft.options().runner.as_ref().is_some_and(raw_profiles::are_wanted);
     draft.follow().await?.fetch.submit(place, &written, has_profiles)?;
     let mut follow = draft.take_follow().await?;
+    if let Some(build) = selected.go_build {
+        build.keep(follow.session.clone());
+    }
     let in_copy = workspace::is_copied(draft.open.options.as_ref());
     (follow.fetch.in_copy, follow.ends.in_copy) = (in_copy, in_copy);
     let submission = Submission { open: std::mem::take(&mut draft.open), tasks, headline, rules, fresh };

@@ -13,6 +13,7 @@ use muster_frameworks::go::capture::forget_place;
 use muster_frameworks::{Framework, ListError, command};
 use muster_proto::v1::{ConfirmFailures, RetryElsewhere, RunOptions, RunnerSpec, TaskSpec};
 
+use super::programs::go_builds::Build;
 use super::programs::growing::Growing;
 use super::resolve::some;
 use crate::args::RunArgs;
@@ -36,6 +37,8 @@ pub(crate) struct Selected {
     pub(crate) runner: Option<RunnerSpec>,
     /// Source of more tasks, which become known while the first ones run.
     pub(crate) more: Option<Growing>,
+    /// The place of Go's programs.
+    pub(crate) go_build: Option<Build>,
     /// Programs that were built.
     pub(crate) built: Vec<PathBuf>,
     /// Other results of the build that workers need.

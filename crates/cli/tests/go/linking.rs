@@ -54,6 +54,16 @@ fn unchanged_program_is_linked_once() {
 }
 
 #[test]
+fn program_outlasts_runs_of_other_packages() {
+    let Some(module) = module() else { return };
+    module.sandbox.write("q/q_test.go", "package q\nimport \"testing\"\nfunc TestOther(t *testing.T) {}\n");
+    for _ in 0..4 {
+        module.muster(&["run", "./q"]).exits(0);
+    }
+    traced(&module, &[]).says("got one a.").does_not_say(LINKS);
+}
+
+#[test]
 fn changed_input_gives_a_new_program() {
     let Some(module) = module() else { return };
     module.sandbox.write("lib/lib.go", LIBRARY.replace("one", "two"));

@@ -11,6 +11,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+use std::time::Duration;
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
@@ -27,6 +28,11 @@ const WITH_VALUE: [&str; 6] = ["-X", "-buildid", "-buildmode", "-checklinkname",
 /// Directory beside a new program, for its key and the linker's temporary files.
 const SCRATCH: &str = "muster-link";
 const KEY: &str = "key";
+/// Directory beside those of the builds, with the latest program of each package. Runs of a few packages would
+/// otherwise push out the programs of all others.
+pub const LATEST: &str = "latest";
+/// Variable in which Go tells its tools the import path.
+const PACKAGE_VARIABLE: &str = "TOOLEXEC_IMPORTPATH";
 /// The mode that Go's linker asks for.
 const PROGRAM_MODE: u32 = 0o775;
 
@@ -50,7 +56,8 @@ fn run_tool(mut words: Vec<OsString>) -> Result<(), String> {
         words.splice(..0, fields(&own).map(OsString::from));
     } else if let Some((link, dir)) = Link::read(&words).zip(env::var_os(KEEP_VARIABLE)) {
         let scratch = link.program.with_file_name(SCRATCH);
-        let noted = fs::create_dir_all(&scratch).and_then(|()| fs::write(scratch.join(KEY), &link.key));
+        let key = format!("{} {}", link.key, link.package);
+        let noted = fs::create_dir_all(&scratch).and_then(|()| fs::write(scratch.join(KEY), key));
         noted.map_err(|error| format!("cannot write in {}: {error}", scratch.display()))?;
         if link.reuse(Path::new(&dir)) {
             return Ok(());
@@ -66,6 +73,8 @@ struct Link {
     program: PathBuf,
     /// Digest of everything that the program depends on.
     key: String,
+    /// Digest of the import path. Two packages with the same one only replace each other's program.
+    package: String,
 }
 
 impl Link {
@@ -76,19 +85,34 @@ impl Link {
         // The paths of packages are temporary, and the build id covers their contents.
         let settings = imports.lines().filter(|line| !line.starts_with("packagefile "));
         let inputs: Vec<&str> = flags.iter().copied().chain(settings).chain([*linker]).collect();
-        Some(Self { program: program.into(), key: format!("{:032x}", xxh3_128(inputs.join("\0").as_bytes())) })
+        let package = env::var_os(PACKAGE_VARIABLE).unwrap_or_default();
+        let [key, package] =
+            [inputs.join("\0").as_bytes(), package.as_encoded_bytes()].map(|text| format!("{:032x}", xxh3_128(text)));
+        Some(Self { program: program.into(), key, package })
     }
 
-    /// Copies the program from a directory of programs beside `dir`. Returns false if none has it undamaged.
+    /// Copies the program from a directory beside `dir`. Returns false if none has it undamaged.
     fn reuse(&self, dir: &Path) -> bool {
-        let others = dir.parent().and_then(|home| fs::read_dir(home).ok());
-        others.into_iter().flatten().flatten().any(|other| self.copy_from(&other.path()).unwrap_or(false))
+        let mut others = dir.parent().and_then(|home| fs::read_dir(home).ok()).into_iter().flatten().flatten();
+        self.copy_latest(&dir.with_file_name(LATEST)).unwrap_or(false)
+            || others.any(|other| self.copy_from_build(&other.path()).unwrap_or(false))
     }
 
-    fn copy_from(&self, dir: &Path) -> io::Result<bool> {
+    fn copy_latest(&self, latest: &Path) -> io::Result<bool> {
+        match fs::read_to_string(record_in(latest, &self.package))?.split_once(' ') {
+            Some((expected, key)) if key == self.key => self.copy(&latest.join(&self.package), expected),
+            _ => Ok(false),
+        }
+    }
+
+    fn copy_from_build(&self, dir: &Path) -> io::Result<bool> {
         let record = fs::read_to_string(record_in(dir, &self.key))?;
-        let Some((expected, kept)) = record.split_once(' ') else { return Ok(false) };
-        let mut kept = File::open(dir.join(kept))?;
+        record.split_once(' ').map_or(Ok(false), |(expected, kept)| self.copy(&dir.join(kept), expected))
+    }
+
+    /// Returns true if the copy has the `expected` digest.
+    fn copy(&self, kept: &Path, expected: &str) -> io::Result<bool> {
+        let mut kept = File::open(kept)?;
         // A hard link would keep what an earlier run did to the file, such as `setcap`.
         let mut copy =
             File::options().write(true).create(true).truncate(true).mode(PROGRAM_MODE).open(&self.program)?;
@@ -115,20 +139,43 @@ fn allow_reuse(flags: &[&str]) -> bool {
 /// Offers `program` to later runs. It is `kept` in the directory of programs `dir`.
 pub(super) fn remember(program: &Path, kept: &Path, dir: &Path) -> io::Result<()> {
     let scratch = program.with_file_name(SCRATCH);
-    let key = match fs::read_to_string(scratch.join(KEY)) {
+    let noted = match fs::read_to_string(scratch.join(KEY)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        key => key?,
+        noted => noted?,
     };
+    let (key, package) = noted.split_once(' ').ok_or_else(|| io::Error::other("the program's key is damaged"))?;
     // Further files are for the system's linker, which reads libraries that the build id does not cover.
     if fs::read_dir(scratch)?.count() > 1 {
         return Ok(());
     }
-    let place = kept.strip_prefix(dir).unwrap_or(kept);
-    fs::write(record_in(dir, &key), format!("{} {}", digest(kept)?, place.display()))
+    let (digest, place) = (digest(kept)?, kept.strip_prefix(dir).unwrap_or(kept));
+    fs::write(record_in(dir, key), format!("{digest} {}", place.display()))?;
+    let latest = dir.with_file_name(LATEST);
+    let (file, record) = (latest.join(package), record_in(&latest, package));
+    fs::create_dir_all(&latest)?;
+    // Renaming over an old file would make ext4 write the new one to disk at once.
+    for old in [&record, &file] {
+        match fs::remove_file(old) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            removed => removed?,
+        }
+    }
+    // Without hard links, only the builds have programs. Of two builds at once one wins, and the digest tells which.
+    if fs::hard_link(kept, &file).is_ok() { fs::write(record, format!("{digest} {key}")) } else { Ok(()) }
 }
 
-fn record_in(dir: &Path, key: &str) -> PathBuf {
-    dir.join(format!("{key}.linked"))
+/// Removes the latest programs that no build in `home` has used for this long. What stays is tried again next time.
+pub fn forget_unused(home: &Path, unused_max: Duration) {
+    for entry in fs::read_dir(home.join(LATEST)).into_iter().flatten().flatten() {
+        let age = entry.metadata().and_then(|about| about.modified()).map(|written| written.elapsed());
+        if matches!(age, Ok(Ok(age)) if age > unused_max) {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+}
+
+fn record_in(dir: &Path, name: &str) -> PathBuf {
+    dir.join(format!("{name}.linked"))
 }
 
 fn digest(path: &Path) -> io::Result<String> {
@@ -148,5 +195,16 @@ mod tests {
         for flags in ["-s", "-buildid=", "-buildid=a/b -dumpdep", "-buildid=a/b @more", "-buildid=a/b -libgcc=x.a"] {
             assert!(!allows(flags), "{flags}");
         }
+    }
+
+    #[test]
+    fn only_long_unused_programs_are_forgotten() {
+        let home = tempfile::tempdir().expect("a temporary directory");
+        let [old, new] = ["old", "new"].map(|name| home.path().join(LATEST).join(name));
+        fs::create_dir(home.path().join(LATEST)).expect("writable");
+        File::create(&old).and_then(|file| file.set_modified(std::time::UNIX_EPOCH)).expect("writable");
+        File::create(&new).expect("writable");
+        forget_unused(home.path(), Duration::from_hours(1));
+        assert_eq!((old.exists(), new.exists()), (false, true));
     }
 }

@@ -1,32 +1,28 @@
-//! Support for Go: the directory for the test programs while they are needed, and the thread that follows Go.
+//! Support for Go: its options, and the thread that follows its build.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::PoisonError;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use muster_frameworks::described;
 use muster_frameworks::go::arguments::{Arguments, is_fail_fast};
 use muster_frameworks::go::{GoError, Request, Stop, collect, cover, detect, settings, version};
 use muster_frameworks::programs::{Tasks, limit_groups, priority};
-use muster_proto::v1::{RunSummary, RunnerSpec, TestProgram, Verdict};
+use muster_proto::v1::{RunSummary, TestProgram};
 use muster_report::plural::counted;
 use tokio::sync::mpsc;
 
+use super::go_builds::Build;
 use super::growing::{Growing, News};
 use super::{CAPTURE_GO, Invocation, failed};
 use crate::cmd::framework::TOP;
 use crate::exit_code::Failure;
 use crate::host::ProjectDir;
-use crate::limits::{GO_COLLECTIONS_KEPT_MAX, GROWING_NEWS_MAX};
-
-/// Directory for test programs inside the data directory, because a run that outlives this process still needs them.
-const HOME: &str = "go";
+use crate::limits::GROWING_NEWS_MAX;
 
 /// Starts Go. `held` is the run with this id. It keeps its coverage, and a live one keeps the place of its programs.
 ///
@@ -37,7 +33,7 @@ pub(super) fn begin(
     cwd: &Path,
     asked: &Invocation,
     held: Option<&RunSummary>,
-) -> Result<(Growing, TestProgram), Failure> {
+) -> Result<(Growing, Build, TestProgram), Failure> {
     let arguments = Arguments::read(&asked.words).map_err(Failure::usage)?;
     if place.cluster.is_some() {
         arguments.refuse_on_cluster().map_err(Failure::usage)?;
@@ -47,12 +43,8 @@ pub(super) fn begin(
         return Err(Failure::usage(format!("-C: {} is not a directory", works_in.display())));
     }
     place.create()?;
-    let live = held.filter(|run| run.verdict() == Verdict::Unspecified);
-    let dir = match live.and_then(|run| place_of(run.options.as_ref()?.runner.as_ref()?)) {
-        Some(dir) => fs::create_dir_all(&dir).map(|()| dir),
-        None => room(&place.data.root().join(HOME)),
-    };
-    let dir = dir.map_err(|error| place.unusable(&error))?;
+    let build = Build::open(place, held).map_err(|error| place.unusable(&error))?;
+    let dir = build.dir();
     let text = dir.to_str().ok_or_else(|| failed(&format!("{} is not UTF-8, which Go requires", dir.display())))?;
     let program = described::stand_in(text, asked.isolate);
     let mark =
@@ -63,7 +55,7 @@ pub(super) fn begin(
     let go = Go {
         cwd: cwd.to_owned(),
         base,
-        dir: dir.clone(),
+        dir: dir.to_owned(),
         arguments,
         isolate: asked.isolate,
         is_serial: asked.is_serial(),
@@ -75,7 +67,7 @@ pub(super) fn begin(
     // This thread does not belong to the runtime, so this process can end whatever the thread waits for.
     let thread = std::thread::Builder::new().name("go test".to_owned()).spawn(move || go.follow());
     thread.map_err(|error| failed(&error))?;
-    Ok((Growing::new(stop, dir, news), program))
+    Ok((Growing::new(stop, news), build, program))
 }
 
 /// Returns the number of packages to test at once: the value of `-p` in the arguments or in the variable for flags, or
@@ -133,12 +125,6 @@ pub(super) fn cover_files(programs: &[TestProgram]) -> Result<Vec<PathBuf>, Fail
     Ok(templates.into_iter().map(files).collect::<Result<Vec<_>, _>>()?.concat())
 }
 
-/// Returns the path at which a runner finds the descriptions of its programs.
-fn place_of(spec: &RunnerSpec) -> Option<PathBuf> {
-    let program = spec.programs.iter().find(|program| program.dialect == described::DIALECT)?;
-    program.argv.first().map(PathBuf::from)
-}
-
 /// Data of the thread that builds and lists the tests.
 struct Go {
     cwd: PathBuf,
@@ -166,10 +152,6 @@ impl Go {
         let (tests, packages) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let result = self.collect(&tests, &packages);
         let (tests, packages) = (tests.into_inner(), packages.into_inner());
-        if result.is_err() && packages == 0 {
-            // No program of this build is needed. If the directory cannot be removed now, a later build removes it.
-            let _ = fs::remove_dir_all(&self.dir);
-        }
         let line = format!(
             "go · {} of {} built and listed in {:.2} s",
             counted(tests, "test"),
@@ -224,24 +206,6 @@ impl Go {
     }
 }
 
-/// Creates a new directory for programs. Removes those of earlier collections except the newest few, whose runs may
-/// still be live.
-fn room(home: &Path) -> io::Result<PathBuf> {
-    fs::create_dir_all(home)?;
-    let mut earlier: Vec<PathBuf> = fs::read_dir(home)?.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    // The names begin with the time, so this puts the oldest first.
-    earlier.sort();
-    let surplus = (earlier.len() + 1).saturating_sub(GO_COLLECTIONS_KEPT_MAX);
-    for dir in earlier.iter().take(surplus) {
-        // If this fails, the next collection tries again.
-        let _ = fs::remove_dir_all(dir);
-    }
-    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis());
-    let dir = home.join(format!("{now_ms:015}-{}", std::process::id()));
-    fs::create_dir_all(&dir)?;
-    dir.canonicalize()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -251,20 +215,5 @@ mod tests {
         let words = |line: &str| line.split_whitespace().map(OsString::from).collect::<Vec<_>>();
         assert_eq!([None, Some(1), Some(4)].map(|told| slots(&words("-p 2 ./..."), told)), [Some(2), Some(1), Some(2)]);
         assert_eq!([None, Some(3)].map(|told| slots(&words("./... -args -p 2"), told)), [None, Some(3)]);
-    }
-
-    #[test]
-    fn old_go_collections_are_removed() {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        for number in 0..5 {
-            fs::create_dir_all(dir.path().join(format!("00000000000000{number}-1/1"))).expect("writable");
-        }
-        let new = room(dir.path()).expect("writable");
-        let mut left: Vec<_> =
-            fs::read_dir(dir.path()).expect("readable").filter_map(|entry| Some(entry.ok()?.path())).collect();
-        left.sort();
-        assert_eq!(left.len(), GO_COLLECTIONS_KEPT_MAX);
-        assert_eq!(left.last().and_then(|last| last.file_name()), new.file_name());
-        assert!(left[0].ends_with("000000000000003-1"), "{left:?}");
     }
 }

@@ -1,8 +1,6 @@
 //! Tests that become known while other tests are still being built.
 
-use std::fs;
 use std::io::Write;
-use std::path::PathBuf;
 
 use muster_frameworks::go::Stop;
 use muster_proto::v1::TaskSpec;
@@ -28,16 +26,14 @@ pub(in super::super) enum News {
 /// A build in progress. Dropping this value ends the build.
 pub(in super::super) struct Growing {
     stop: Stop,
-    /// Directory for the files that are kept of the build.
-    dir: PathBuf,
     news: mpsc::Receiver<News>,
     /// Requirements that all further tasks get.
     pub(in super::super) needs: Vec<Need>,
 }
 
 impl Growing {
-    pub(super) fn new(stop: Stop, dir: PathBuf, news: mpsc::Receiver<News>) -> Self {
-        Self { stop, dir, news, needs: Vec::new() }
+    pub(super) fn new(stop: Stop, news: mpsc::Receiver<News>) -> Self {
+        Self { stop, news, needs: Vec::new() }
     }
 
     /// Returns the handle that stops the build early.
@@ -75,20 +71,13 @@ impl Growing {
     /// Returns all remaining tasks.
     ///
     /// # Errors
-    /// When some tasks are missing. The files of the build are removed then.
+    /// When some tasks are missing.
     pub(in super::super) async fn rest(mut self) -> Result<Vec<TaskSpec>, Failure> {
         let mut all = Vec::new();
-        loop {
-            match self.first().await {
-                Ok(Some(tasks)) => all.extend(tasks),
-                Ok(None) => return Ok(all),
-                Err(failure) => {
-                    // If the directory cannot be removed now, a later build removes it.
-                    let _ = fs::remove_dir_all(&self.dir);
-                    return Err(failure);
-                }
-            }
+        while let Some(tasks) = self.first().await? {
+            all.extend(tasks);
         }
+        Ok(all)
     }
 }
 

@@ -5,6 +5,7 @@ pub(super) mod adapter;
 mod cargo;
 pub(super) mod compile_ahead;
 mod go;
+pub(super) mod go_builds;
 pub(super) mod growing;
 mod rewriting;
 
@@ -194,11 +195,18 @@ async fn select(
 ) -> Result<Selected, Failure> {
     let began = Instant::now();
     if asked.framework == Framework::Go.name() {
-        let (mut growing, program) = go::begin(place, cwd, &asked, held)?;
+        let (mut growing, build, program) = go::begin(place, cwd, &asked, held)?;
         let tasks = growing.first().await?.ok_or_else(|| nothing_in(&asked))?;
         let headline = format!("{} · tests run as soon as their package is built", asked.framework);
         let runner = Some(runner(&asked, vec![program]));
-        return Ok(Selected { tasks, headline, runner, more: Some(growing), ..Selected::default() });
+        return Ok(Selected {
+            tasks,
+            headline,
+            runner,
+            more: Some(growing),
+            go_build: Some(build),
+            ..Selected::default()
+        });
     }
     let (cwd, of_task) = (cwd.to_owned(), asked.clone());
     let listed = tokio::task::spawn_blocking(move || list(&cwd, &of_task)).await;
