@@ -1,6 +1,7 @@
 //! Tests `muster run` on cargo projects.
 
 mod aborts;
+mod after_tests;
 mod compile_ahead;
 mod coverage;
 mod descriptors;

@@ -72,8 +72,13 @@ impl Printed {
 
     /// Returns the output of all tests after `from`. If there is much, returns only the end.
     pub(crate) fn last_since(&self, from: u64) -> io::Result<Vec<u8>> {
+        self.end_since(from, PAST_CAPTURE_BYTES_MAX)
+    }
+
+    /// Returns at most `bytes_max` of the latest output after `from`, as far as its space was not released.
+    pub(crate) fn end_since(&self, from: u64, bytes_max: u64) -> io::Result<Vec<u8>> {
         let (until, mut printed) = (self.bytes()?, Vec::new());
-        let from = from.max(until.saturating_sub(PAST_CAPTURE_BYTES_MAX));
+        let from = from.max(until.saturating_sub(bytes_max)).max(self.freed);
         self.part(from, until)?.read_to_end(&mut printed)?;
         Ok(printed)
     }

@@ -4,6 +4,8 @@ use super::text::{find, one_line, place, rfind, without_newline};
 
 const FAILURES: &[u8] = b"failures:";
 const SUCCESSES: &[u8] = b"successes:";
+/// Beginning of the harness's last line.
+const SUMMARY: &[u8] = b"\ntest result: ";
 /// Text between a test's name and its verdict.
 const DOTS: &[u8] = b" ... ";
 /// Failed doc tests that a message names.
@@ -100,6 +102,26 @@ pub fn past_capture(printed: &[u8]) -> Vec<u8> {
     kept
 }
 
+/// Returns what a program has printed after the last line of its harness, such as the report of a leak.
+pub fn behind_summary(printed: &[u8]) -> &[u8] {
+    let summary = rfind(printed, SUMMARY).map(|at| &printed[at + 1..]).unwrap_or_default();
+    let behind = find(summary, b"\n").map(|end| &summary[end..]).unwrap_or_default();
+    if behind.trim_ascii().is_empty() {
+        b""
+    } else {
+        &behind[behind.iter().take_while(|byte| **byte == b'\n').count()..]
+    }
+}
+
+/// Returns all output that may explain the failure of a program whose known tests have passed. That includes the
+/// failures of other tests, which a program has if it was built again after its tests were listed.
+pub fn unexplained(printed: &[u8]) -> Vec<u8> {
+    let (ahead, summary) = printed.split_at(rfind(printed, SUMMARY).unwrap_or(printed.len()));
+    let has_failures = summary.strip_prefix(SUMMARY).is_some_and(|rest| rest.starts_with(b"FAILED"));
+    let failures = find(ahead, b"\nfailures:\n").filter(|_| has_failures).map(|at| &ahead[at + 1..]);
+    [&past_capture(ahead), failures.unwrap_or_default(), behind_summary(printed)].concat()
+}
+
 /// Returns the text ahead of and behind `test NAME ... VERDICT`, if the line has such a report. The harness writes it
 /// in several parts, so other threads can print into its line.
 fn around_report(line: &[u8]) -> Option<(&[u8], &[u8])> {
@@ -188,5 +210,16 @@ mod tests {
         assert_eq!(past_capture(printed.as_bytes()), b"one\ntwo\ntest of mine ... begins\n");
         assert_eq!(past_capture(b"\ntest a ... ok\n"), b"");
         assert_eq!(past_capture(b"of a child\n\nfailures:\n\n---- b stdout ----\nsaid by b\n"), b"of a child\n");
+    }
+
+    #[test]
+    fn unexplained_output_lacks_only_the_harness() {
+        let (begin, end) = ("\nrunning 2 tests\nearly\ntest a ... ok\n", "1 passed\n\n==1==ERROR: leak\n");
+        let passed = format!("{begin}\ntest result: ok. {end}");
+        assert_eq!(unexplained(passed.as_bytes()), b"early\n==1==ERROR: leak\n");
+        let failures = "failures:\n\n---- b stdout ----\nwhy\n\nfailures:\n    b\n";
+        let failed = format!("{begin}test b ... FAILED\n\n{failures}\ntest result: FAILED. 1 passed\n\n");
+        assert_eq!(unexplained(failed.as_bytes()), format!("early\n{failures}").as_bytes());
+        assert_eq!((unexplained(b"no harness\n"), behind_summary(b"no harness\n")), (b"no harness\n".into(), &b""[..]));
     }
 }

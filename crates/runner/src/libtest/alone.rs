@@ -7,6 +7,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use muster_frameworks::parse::libtest_text::behind_summary;
 use muster_frameworks::runner_protocol::{Item, Outcome, Program, TestResult};
 
 use super::mimic_log::{reason_in, without_kind};
@@ -225,7 +226,7 @@ fn own(printed: &[u8], name: &str) -> Vec<u8> {
             own.replace_range(at..at + noise.len(), "");
         }
     }
-    let reason = reason_in(&own, name).to_owned();
+    let (reason, whole) = (reason_in(&own, name).to_owned(), own.len());
     // The harness prints its verdict last.
     for verdict in ["ok", "FAILED"] {
         for kind in ["", " - should panic"] {
@@ -234,6 +235,9 @@ fn own(printed: &[u8], name: &str) -> Vec<u8> {
                 own.extend(reason.lines().flat_map(|line| [line, "\n"]));
             }
         }
+    }
+    if own.len() < whole {
+        own.push_str(&String::from_utf8_lossy(behind_summary(printed)));
     }
     if own.trim().is_empty() { Vec::new() } else { own.into_bytes() }
 }

@@ -16,7 +16,7 @@ use super::flight::{Flight, Since};
 use super::log::{Entry, Log};
 use super::lost_log::{self, LostLog};
 use super::plain::Cause;
-use super::results::{add_all_past_capture, add_output, bytes_of, failure, holds, said, spoilt};
+use super::results::{add_all_past_capture, add_output, add_unexplained, bytes_of, failure, holds, said, spoilt};
 use super::sections::{self, Wanted};
 use super::summary;
 use super::{Over, alone, not_here, plain};
@@ -46,7 +46,7 @@ pub(super) struct BatchProcess<'a> {
     /// Tests that have ended but whose output is not known yet, in the order in which they ended.
     ended: Vec<Ended>,
     /// Result of the very last test. It is held because a later failure of the program may still change it.
-    last: Option<TestResult>,
+    last: Option<(Item, TestResult)>,
     /// Number of bytes that had been printed when the log last showed that tests were left.
     printed_bytes: u64,
     heard: bool,
@@ -151,14 +151,12 @@ impl<'a> BatchProcess<'a> {
             self.ended.push(Ended { item, failed, wall_us, why: entry.why, past });
             return self.begin_more(runner);
         }
-        let mut result = TestResult { token, outcome, message: entry.why, wall_us, ..Default::default() };
-        if self.alone {
-            result.output_bytes = alone::trim_or_keep(&item);
-        } else if !self.call.shows_output && (self.flight.is_parallel() || self.ended.is_empty()) {
+        let result = TestResult { token, outcome, message: entry.why, wall_us, ..Default::default() };
+        if !self.alone && !self.call.shows_output && (self.flight.is_parallel() || self.ended.is_empty()) {
             runner.printed.account(self.flight.printed_before().unwrap_or(self.printed_bytes));
         }
         if self.waiting.is_empty() {
-            self.last = Some(result);
+            self.last = Some((item, result));
             return Ok(());
         }
         runner.ended(result)?;
@@ -189,7 +187,7 @@ impl<'a> BatchProcess<'a> {
         }
         if is_refused && self.call.all {
             self.waiting.extend(self.ended.drain(..).map(|ended| (ended.item.name().to_owned(), ended.item)));
-            self.last.take().map_or(Ok(()), |last| runner.ended(last))?;
+            self.last.take().map_or(Ok(()), |(_, last)| runner.ended(last))?;
             return Ok(Over::Refused(if has_run_tests { Cause::Test } else { Cause::Runner }));
         }
         let is_log_short = !self.waiting.is_empty() && matches!(end.code, Some(0 | EXIT_FAILED));
@@ -358,10 +356,19 @@ impl<'a> BatchProcess<'a> {
             failures += usize::from(ended.failed);
             results.push(TestResult { wall_us: ended.wall_us, ..result });
         }
-        results.extend(self.last.take());
-        let is_spoilt = failures == 0 && self.waiting.is_empty() && end.code != Some(0);
-        if let Some(last) = results.pop_if(|_| is_spoilt) {
-            results.push(spoilt(last, end));
+        let (last, result) = self.last.take().unzip();
+        results.extend(result);
+        if let Some((item, result)) = last.as_ref().or(ended.last().map(|ended| &ended.item)).zip(results.last_mut()) {
+            if self.alone && last.is_some() {
+                // Until now, the process could still print.
+                result.output_bytes = alone::trim_or_keep(item);
+            }
+            if failures == 0 && self.waiting.is_empty() && end.code != Some(0) {
+                *result = spoilt(std::mem::take(result), end);
+                if !self.alone {
+                    add_unexplained(item, result, &runner.printed, from, self.call.shows_output);
+                }
+            }
         }
         results.into_iter().try_for_each(|result| runner.ended(result))
     }

@@ -16,7 +16,7 @@ use super::log::{Log, Word};
 use super::mimic_log::{Event, MimicLog, plain_name, without_kind};
 use super::mimic_selection::Selector;
 use super::not_here;
-use super::results::{add_output, bytes_of, spoilt};
+use super::results::{add_output, add_unexplained, bytes_of, spoilt};
 use crate::child::{End, Process};
 use crate::limits::{AGAIN_MAX, MIMIC_DEATHS_MAX};
 use crate::process_end::{ended_with, suspect};
@@ -38,7 +38,7 @@ struct BatchProcess<'a> {
     /// Tests that have ended under names that the list lacks.
     renamed: Vec<(String, Word, String)>,
     /// Result of the very last test. It is held because a later failure of the program may still change it.
-    last: Option<TestResult>,
+    last: Option<(Item, TestResult)>,
     /// `is_heard`: the harness has reported a test. `is_over`: it has reported its end.
     is_heard: bool,
     is_over: bool,
@@ -135,7 +135,7 @@ fn run_process(
     }
     reader.end().map_or(Ok(()), |event| course.event(runner, event))?;
     let end = process.wait()?;
-    course.over(runner, program, end)
+    course.over(runner, program, end, printed_bytes)
 }
 
 impl BatchProcess<'_> {
@@ -184,7 +184,7 @@ impl BatchProcess<'_> {
             runner.ended(TestResult { more: true, ..result.clone() })?;
             self.failed.push((without_kind(name).to_owned(), item, result));
         } else if self.waiting.is_empty() {
-            self.last = Some(result);
+            self.last = Some((item, result));
         } else {
             runner.ended(result)?;
         }
@@ -224,18 +224,25 @@ impl BatchProcess<'_> {
         Ok(())
     }
 
-    fn over(mut self, runner: &mut Runner, program: &Program, end: End) -> io::Result<Rest> {
+    fn over(mut self, runner: &mut Runner, program: &Program, end: End, from: u64) -> io::Result<Rest> {
         self.match_renamed(runner)?;
+        let has_failed = !self.failed.is_empty();
+        let last = self.last.take().map(|(item, mut result)| {
+            if !has_failed && end.code != Some(0) {
+                result = spoilt(result, end);
+                add_unexplained(&item, &mut result, &runner.printed, from, false);
+            }
+            result
+        });
         let until = runner.printed.bytes()?;
         runner.printed.account(until);
-        let has_failed = !self.failed.is_empty();
         self.tell_failed(runner, program)?;
         if end.signal > 0 && runner.is_told()? {
             // The keeper has killed the process and knows the reason.
             return Ok(Rest::Alone(Vec::new()));
         }
-        if let Some(last) = self.last.take() {
-            runner.ended(if !has_failed && end.code != Some(0) { spoilt(last, end) } else { last })?;
+        if let Some(last) = last {
+            runner.ended(last)?;
         } else if !self.is_over {
             return self.died(runner, end);
         } else if !has_failed && end.code != Some(0) {

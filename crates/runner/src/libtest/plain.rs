@@ -11,7 +11,9 @@ use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
 use super::alone::{self, Judged};
 use super::call::Call;
-use super::results::{add_all_past_capture, add_notice, add_output, bytes_of, failure, left_out, spoilt};
+use super::results::{
+    add_all_past_capture, add_notice, add_output, add_unexplained, bytes_of, failure, left_out, spoilt,
+};
 use super::sections::{self, Wanted};
 use super::stalls;
 use super::summary::Summary;
@@ -134,7 +136,10 @@ impl Ended<'_> {
             } else if has_failed(&name) {
                 alone::failed_again(runner, &self.call.program, &item, Judged::BySummary, AGAIN_MAX)?
             } else if is_spoilt && over.is_empty() {
-                spoilt(of(Outcome::Passed), self.end)
+                let mut result = spoilt(of(Outcome::Passed), self.end);
+                let is_shown = shows_output(self.call, self.cause);
+                add_unexplained(&item, &mut result, &runner.printed, self.printed.start, is_shown);
+                result
             } else if let Some(why) = summary.ignored.get(&name) {
                 TestResult { message: printable(why.as_bytes()), ..of(Outcome::Skipped) }
             } else if lacks_tests && !summary.has_passed.contains_key(&name) {

@@ -3,13 +3,14 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
-use muster_frameworks::parse::libtest_text::past_capture;
+use muster_frameworks::parse::libtest_text::{behind_summary, past_capture, unexplained};
 use muster_frameworks::parse::panic::{reason, returned_error};
 use muster_frameworks::printable;
 use muster_frameworks::runner_protocol::{Item, Outcome, SHOWN_FROM, TestResult};
 
 use crate::child::End;
 use crate::limits::{PANIC_SEARCH_BYTES_MAX, PAST_CAPTURE_SHOWN_BYTES_MAX};
+use crate::printed::Printed;
 use crate::process_end::{ended_with, how};
 
 /// Beginning of the line in which the harness gives its own reason for a failure.
@@ -17,6 +18,7 @@ const NOTE: &str = "note: ";
 /// Its reason if a test with `#[should_panic]` has expected another message. The panic itself is no fault then.
 const OTHER_PANIC: &str = "panic did not contain expected string";
 const PAST_CAPTURE_OF_ALL: &[u8] = b"---- printed past the test harness, by any test of this program ----\n";
+const AFTER_TESTS: &[u8] = b"---- printed after the tests ----\n";
 
 /// Returns the result of a failed test, with details from its output.
 pub(super) fn failure(item: &Item, why: &str) -> TestResult {
@@ -99,6 +101,21 @@ pub(super) fn add_all_past_capture(item: &Item, printed: impl Read) -> io::Resul
 pub(super) fn add_notice(item: &Item, result: &mut TestResult, notice: &[u8]) {
     result.properties.push((SHOWN_FROM.to_owned(), bytes_of(item).to_string()));
     result.output_lost |= add_output(item, notice).is_err();
+    result.output_bytes = bytes_of(item);
+}
+
+/// Gives the last test the output of a program that has failed without a failed test, and was started at `from`.
+/// `is_shown`: the tests have what was printed while they ran.
+pub(super) fn add_unexplained(item: &Item, result: &mut TestResult, printed: &Printed, from: u64, is_shown: bool) {
+    let added = printed.end_since(from, PAST_CAPTURE_SHOWN_BYTES_MAX).and_then(|all| {
+        let (heading, text) = if is_shown {
+            (AFTER_TESTS, behind_summary(&all).to_vec())
+        } else {
+            (PAST_CAPTURE_OF_ALL, unexplained(&all))
+        };
+        if text.is_empty() { Ok(()) } else { add_output(item, &[heading, &text].concat()) }
+    });
+    result.output_lost |= added.is_err();
     result.output_bytes = bytes_of(item);
 }
 
