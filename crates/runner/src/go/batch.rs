@@ -1,34 +1,24 @@
 //! One process and its tests.
 
+mod ends;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use muster_frameworks::go::arguments::SKIPPED_BY_FAIL_FAST;
-use muster_frameworks::go::cover;
 use muster_frameworks::parse::{CaseEnd, CaseOutcome, Event, Format, GoNote, GoWrites};
-use muster_frameworks::runner_protocol::{Item, Outcome, Program, SETUP_PHASE, TestResult};
+use muster_frameworks::runner_protocol::{Item, Program, TestResult};
 
-use super::coverage;
 use super::flags::TestFlags;
 use super::main_output::{self, BEFORE, SHUFFLED};
 use super::reason::Sources;
-use super::test::{EXIT_FAILED, Stage, Test};
+use super::test::{Stage, Test};
 use super::time_limit::TimeLimit;
-use crate::child::End;
 use crate::limits::{NOBODYS_BYTES_MAX, SETTLE_MAX};
-use crate::outputs::Held;
-use crate::process_end::{ended_with, how};
 use crate::runner::Runner;
 use crate::stream::{Step, Stream};
 use crate::termination::DelayedTermination;
-use crate::unrunnable::not_here;
-
-/// Message with which a program dies when `-timeout` is over.
-const TIMED_OUT: &str = "test timed out after ";
-/// Beginnings of the messages with which a goroutine ends the whole program.
-const GOROUTINE_BUGS: [&str; 3] = ["panic: ", "fatal error: concurrent map", "fatal error: sync: "];
 
 /// A process and its remaining tests.
 pub(super) struct BatchProcess<'a> {
@@ -287,190 +277,6 @@ impl<'a> BatchProcess<'a> {
         }
         runner.ended(result)
     }
-
-    fn has_timed_out(&self) -> bool {
-        self.was_overdue || self.death.as_deref().is_some_and(|death| death.contains(TIMED_OUT))
-    }
-
-    fn over(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
-        let covered = coverage::add(runner, self.asked);
-        if let Some((item, mut result)) = self.last.take() {
-            if self.failed == 0 && end.code != Some(0) {
-                result = self.spoilt(&item, result, end);
-            } else if self.failed > 0 || self.asked.verbose {
-                main_output::add_to_last(&item, &mut result, &self.nobodys, self.asked.verbose);
-            }
-            let result = match covered {
-                Ok(()) => result,
-                // Without the coverage the run must not pass.
-                Err(error) => TestResult { outcome: Outcome::Failed, message: error.to_string(), ..result },
-            };
-            return runner.ended(self.with_coverage(result));
-        }
-        covered?;
-        let running = self.tests.values().filter(|test| test.is_running()).count();
-        if running > 0 && self.has_timed_out() {
-            self.in_flight_timed_out(runner)?;
-        } else if running > 0 && !self.panicked {
-            self.in_flight_crashed(runner, end, running > 1)?;
-        } else if running == 0 && self.finished && matches!(end.code, Some(0 | EXIT_FAILED)) && !self.stops() {
-            return self.left_out(runner, end);
-        } else if self.ended == 0 && running == 0 {
-            return self.none_began(runner, end);
-        }
-        if self.stops() {
-            return self.skip_rest(runner);
-        }
-        self.tests.values_mut().for_each(Test::again);
-        Ok(())
-    }
-
-    /// Returns true if no more tests may run because one has failed.
-    fn stops(&self) -> bool {
-        self.asked.fail_fast && self.failed > 0
-    }
-
-    fn skip_rest(&mut self, runner: &mut Runner) -> io::Result<()> {
-        let message = format!("not run: {}{SKIPPED_BY_FAIL_FAST}", self.first_failed);
-        let mut rest = std::mem::take(self.tests).into_values().peekable();
-        while let Some(mut test) = rest.next() {
-            test.begin(runner)?;
-            let result = test.gone(Outcome::Skipped, &message);
-            runner.ended(if rest.peek().is_none() { self.with_coverage(result) } else { result })?;
-        }
-        Ok(())
-    }
-
-    /// Adds the coverage of all tests to the last result of a package.
-    fn with_coverage(&self, mut result: TestResult) -> TestResult {
-        let told = cover::told_in(&self.nobodys).filter(|_| !self.alone);
-        result.properties.extend(told.map(|told| (coverage::PROPERTY.to_owned(), told)));
-        result
-    }
-
-    /// Handles the time limit for all tests of the process. The tests in flight have failed, as the package has for Go.
-    fn in_flight_timed_out(&mut self, runner: &mut Runner) -> io::Result<()> {
-        let message = self.death.take().unwrap_or_default();
-        for name in self.running() {
-            let Some(mut test) = self.tests.remove(&name) else { continue };
-            test.begin(runner)?;
-            test.held.add(&test.item, &self.nobodys);
-            runner.ended(test.gone(Outcome::Failed, message.trim_start_matches("panic: ")))?;
-            self.failed += 1;
-            self.first_failed = name;
-        }
-        Ok(())
-    }
-
-    fn running(&self) -> Vec<String> {
-        self.tests.iter().filter(|(_, test)| test.is_running()).map(|(name, _)| name.clone()).collect()
-    }
-
-    /// Returns the last test's result after a failure that no test caused. The run must not pass, so the last test
-    /// takes the failure.
-    fn spoilt(&self, item: &Item, result: TestResult, end: End) -> TestResult {
-        let mut held = Held::default();
-        held.add(item, &self.nobodys);
-        let message = format!("after its tests, the program ended with {}{}", how(end), self.why());
-        let outcome = if end.code.is_some() || self.was_overdue { Outcome::Failed } else { Outcome::Crashed };
-        let before = result.output_bytes;
-        let mut spoilt = ended_with(TestResult { outcome, message, after_tests: true, ..result }, end);
-        held.keep(item, &mut spoilt);
-        spoilt.output_bytes += before;
-        spoilt
-    }
-
-    /// Reports the tests in flight after a crash. A single one is known to have ended the process; several are only
-    /// suspects.
-    fn in_flight_crashed(&mut self, runner: &mut Runner, end: End, several: bool) -> io::Result<()> {
-        let death = self.death.clone().unwrap_or_default();
-        for name in self.running() {
-            let Some(mut test) = self.tests.remove(&name) else { continue };
-            test.begin(runner)?;
-            test.held.add(&test.item, &self.nobodys);
-            let result = if several {
-                let crash = if end.is_own() { how(end) } else { String::new() };
-                let cause = if crash.is_empty() || death.is_empty() { String::new() } else { format!(" ({death})") };
-                ended_with(TestResult { crash: crash + &cause, ..test.gone(Outcome::Suspect, &death) }, end)
-            } else {
-                // The goroutine may be one that an earlier test has left. A second try, alone, would hide that.
-                let is_bug = GOROUTINE_BUGS.iter().any(|bug| death.starts_with(bug));
-                ended_with(test.gone(if is_bug { Outcome::Failed } else { Outcome::Crashed }, &death), end)
-            };
-            runner.ended(result)?;
-        }
-        Ok(())
-    }
-
-    /// Handles a program that reported no test at all. The phase lets the retries of its tests share a process. If a
-    /// `TestMain` ends successfully, Go sees nothing to run.
-    fn none_began(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
-        let message = format!("its program ended with {} before it reported a test{}", how(end), self.why());
-        let outcome = if self.was_overdue { Outcome::Failed } else { Outcome::Crashed };
-        for mut test in std::mem::take(self.tests).into_values() {
-            test.begin(runner)?;
-            test.held.add(&test.item, &self.nobodys);
-            let result = if end.code == Some(0) {
-                test.gone(Outcome::Skipped, &message)
-            } else {
-                ended_with(TestResult { phase: SETUP_PHASE.to_owned(), ..test.gone(outcome, &message) }, end)
-            };
-            runner.ended(result)?;
-        }
-        Ok(())
-    }
-
-    /// Handles a program that has ended in order, but without the remaining tests.
-    fn left_out(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
-        if self.program.tests == 0 {
-            // The program was listed by an older muster, or is not the listed one.
-            return self.give_up(runner, "has no such test: was it rebuilt?");
-        }
-        let printed = String::from_utf8_lossy(&self.nobodys).into_owned();
-        let failed: BTreeSet<&str> = printed.lines().filter_map(failed_in).filter(|_| end.code != Some(0)).collect();
-        if self.failed == 0 && end.code != Some(0) && !failed.iter().any(|name| self.tests.contains_key(*name)) {
-            return self.none_began(runner, end);
-        }
-        for (name, mut test) in std::mem::take(self.tests) {
-            test.begin(runner)?;
-            let result = if failed.contains(name.as_str()) {
-                test.held.add(&test.item, &self.nobodys);
-                test.gone(Outcome::Failed, "its TestMain has changed -v, so the output is that of all failed tests")
-            } else {
-                test.gone(Outcome::Skipped, "not reported: its TestMain has changed -run or -v")
-            };
-            runner.ended(result)?;
-        }
-        Ok(())
-    }
-
-    /// Reports that the remaining tests cannot be executed on this machine.
-    fn give_up(&mut self, runner: &mut Runner, why: &str) -> io::Result<()> {
-        let program = self.program.argv.first().map_or("", String::as_str);
-        for mut test in std::mem::take(self.tests).into_values() {
-            test.begin(runner)?;
-            runner.ended(not_here(&test.item, format!("{program} {why}")))?;
-        }
-        runner.flush()
-    }
-
-    /// Returns the program's own explanation of its end, if there is any.
-    fn why(&self) -> String {
-        let text = String::from_utf8_lossy(&self.nobodys);
-        let says_why = |line: &&str| !line.is_empty() && !line.starts_with("coverage: ");
-        let known = self.death.as_ref().or(self.failed_again.as_ref()).cloned();
-        let line = known.or_else(|| text.lines().map(str::trim).find(says_why).map(safe));
-        line.map(|line| format!(": {line}")).unwrap_or_default()
-    }
-}
-
-/// Returns the name in `--- FAIL: TestA (0.00s)`, which Go also prints without `-v`.
-fn failed_in(line: &str) -> Option<&str> {
-    Some(line.strip_prefix("--- FAIL: ")?.split_once(" (")?.0)
-}
-
-fn safe(line: &str) -> String {
-    muster_frameworks::printable(line.as_bytes())
 }
 
 /// Returns the name of the test that a subtest belongs to.
