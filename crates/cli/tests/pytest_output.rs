@@ -81,3 +81,29 @@ def test_last():
     let done = suite.muster(&["--slots", "2", "--group-by", "file", "--", "-s"]).exits(1);
     assert_eq!(["said 1", "said 2", "said 3"].map(|text| done.stdout.matches(text).count()), [1; 3], "{}", done.stdout);
 }
+
+#[test]
+fn output_of_exit_handlers_is_shown_once() {
+    let tests = "\
+import atexit, sys, pytest
+class Server:
+    def __del__(self): raise OSError('still ' + 'open')
+@pytest.fixture(scope='session')
+def server():
+    sys.server = Server()
+    atexit.register(print, 'peak memory')
+    atexit.register(int, 'no number')
+@pytest.mark.parametrize('number', range(4))
+def test_a(server, number): pass
+";
+    let conftest = "import atexit\natexit.register(print, 'suite is over')";
+    let counts = |tests: &str, option: &str| {
+        let suite = Suite::new(&[("test_a.py", tests), ("conftest.py", conftest)])?;
+        let done = suite.muster(&["--slots", "2", option]).exits(0);
+        Some(["peak memory", "10: 'no number'", "still open", "is over"].map(|text| done.stdout.matches(text).count()))
+    };
+    let Some(forked) = counts(tests, "--group-by=none") else { return };
+    assert_eq!(forked, [1; 4]);
+    assert_eq!(counts(tests, "--no-fork").expect("Python")[..3], [1; 3]);
+    assert_eq!(counts("def test_a(): pass\ndef test_b(): pass", "--no-fork"), Some([0, 0, 0, 1]));
+}

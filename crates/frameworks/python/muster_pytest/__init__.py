@@ -79,6 +79,7 @@ run: tests may have changed either.
     native.py       ... also of compiled libraries
     finalizers.py   ... and the objects that it ends
     closing.py      ... and the files that it closes at its end
+    last_output.py  ... and what it prints meanwhile
     anew.py         plugins that are another thing in a worker than in a controller
     processes.py    what a runner knows of processes that the template has started
     runner.py       executes tests

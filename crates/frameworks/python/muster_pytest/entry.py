@@ -1,6 +1,7 @@
 """One process from its first line to its exit code."""
 
 import atexit
+import contextlib
 import os
 import sys
 
@@ -14,6 +15,7 @@ from muster_pytest import (
     editable,
     environment,
     frozen,
+    last_output,
     native,
     opened,
     pools,
@@ -124,11 +126,14 @@ def exit_code_of_runner(plugin, code):
 
 def leave(code, plugin, own):
     """Ends this process as Python does, but for threads that a test left running: they do not keep it."""
-    atexit._run_exitfuncs()
-    plugin.finalizers.run()
-    capture.flush()
-    files = plugin.watch.opened
-    if files.has_files(own):
-        closing.finish_files(files)
+    # The keeper shows all output of a runner that fails.
+    is_silent = code == 0 and plugin.runner is not None and not plugin.whole
+    with last_output.kept(plugin.runner, plugin.context.role != "runner") if is_silent else contextlib.nullcontext():
+        atexit._run_exitfuncs()
+        plugin.finalizers.run()
+        capture.flush()
+        files = plugin.watch.opened
+        if files.has_files(own):
+            closing.finish_files(files)
     native.exit_if_measured(code)
     _exit(code)

@@ -41,6 +41,8 @@ SAMPLE_OTHERS_S = 0.3
 # A runner in pytest's order is kept for a check if its tests took this long. More would leave no time for the rest of `EARLIER_S`.
 SPARE_S_MIN = 0.25
 SPARE_S_MAX = 3
+# Of what a runner prints while it exits, only so much is shown.
+LAST_OUTPUT_BYTES_MAX = 64 << 10
 # Objects that are searched for the parts of an object, to order their finalizers.
 FINALIZER_OBJECTS_MAX = 100
 # Globals that are looked at after each test.

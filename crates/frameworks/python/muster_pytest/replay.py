@@ -21,6 +21,7 @@ from muster_pytest import (
     editable,
     garbage,
     journal,
+    last_output,
     nodes,
     processes,
     reordered,
@@ -110,6 +111,7 @@ class Replay:
     def end_workers(self) -> None:
         """Every worker has left what it had to say, or died."""
         processes.tell([name for record in self.found for name in record.get("left", ())])
+        last_output.tell(record["last_output"] for record in self.found if "last_output" in record)
         skipped = {record["reordered"][0] for record in self.found if record.get("was_skipped")}
         reordered.remember(self.config, [record["reordered"] for record in self.found if "reordered" in record], skipped)
         reordered.store(self.config, reordered.CONFIRMED, {record["confirmed"] for record in self.found if "confirmed" in record})
