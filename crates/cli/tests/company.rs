@@ -129,11 +129,31 @@ fn go_crash_for_lack_of_a_test_is_checked() {
 #[test]
 fn crash_of_two_tests_fails_on_a_cluster() {
     let tests = "static BOTH: std::sync::Barrier = std::sync::Barrier::new(2);\n\
-                 fn meet() { if std::env::args().any(|word| word == \"--exact\") { return } BOTH.wait(); std::process::abort() }\n\
+                 fn meet() { if std::env::args().any(|word| word == \"--exact\") { return } BOTH.wait(); die() }\n\
+                 fn die() { std::io::Write::write_all(&mut std::io::stderr(), b\"double free\\n\").ok(); std::process::abort() }\n\
                  #[test] fn a() { meet() }\n#[test] fn b() { meet() }\n";
     for (workers, options) in [(3, "-- --test shop"), (0, "--retries 2 -- --test shop")] {
         let done = cargo(&Sandbox::new(), workers, tests, options);
-        done.exits(1).says("2 selected = 1 passed + 1 failed").says("while it ran beside other tests");
+        done.exits(1)
+            .says("2 selected = 1 passed + 1 failed")
+            .says("while it ran beside other tests")
+            .says("│ double free");
+    }
+}
+
+#[test]
+fn go_crash_of_two_tests_shows_its_trace() {
+    let tests = "var both = make(chan bool)\n\
+                 var begun int\n\
+                 func meet(t *testing.T) { begun++; t.Parallel(); if begun < 2 { return }\n\
+                 select { case both <- true: case <-both: println(\"last words\"); go die() }; <-both }\n\
+                 func die() { panic(\"together\") }\n\
+                 func TestA(t *testing.T) { meet(t) }\nfunc TestB(t *testing.T) { meet(t) }\n";
+    for slots in [&[][..], &[2, 2]] {
+        let Some(done) = go_on(&Sandbox::new(), slots, tests, "-- -parallel 2") else { return };
+        let done = done.exits(1).says("2 selected = 1 passed + 1 failed").says("while it ran beside other tests");
+        let counts = ["│ last words", "shop.die()"].map(|text| done.stdout.matches(text).count());
+        assert_eq!(counts, [1, 1], "{}", done.stdout);
     }
 }
 

@@ -31,6 +31,11 @@ impl Held {
         }
     }
 
+    /// Returns the end of the output, as far as it is still in memory.
+    pub(crate) fn latest(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// Keeps the output. Stores its size in `result`, and whether a part is missing.
     pub(crate) fn keep(mut self, item: &Item, result: &mut TestResult) {
         self.write(item);

@@ -26,6 +26,12 @@ fn verbose_and_failed_runs_show_main_once() {
     }
 }
 
+#[test]
+fn failure_of_main_shows_its_earlier_output() {
+    let Some(done) = run_code(&CODE.replace("os.Exit(code)", "os.Exit(code + 3)"), "", ". -run Passes") else { return };
+    done.exits(1).says("after its tests").says("│ db is up").says("│ db is down");
+}
+
 const TABLE: &str = "\
 func TestTable(t *testing.T) {
     for _, name := range []string{\"good\", \"bad\", \"left\", \"last\"} {

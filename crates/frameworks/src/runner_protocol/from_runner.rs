@@ -203,6 +203,9 @@ pub struct TestResult {
     /// How the program of a suspect test ended, if nothing outside has ended it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub crash: String,
+    /// With `crash`: the last output of that process. It is shown if no test crashes alone.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub crash_output: String,
     /// The failure is that of the program, after its tests. Only the runner needs to know.
     #[serde(skip)]
     pub after_tests: bool,

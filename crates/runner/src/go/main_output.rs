@@ -8,7 +8,7 @@ use crate::outputs::Held;
 /// Beginning of the line in which a program reports the order of its tests. With it, a user can repeat that order.
 pub(super) const SHUFFLED: &[u8] = b"-test.shuffle ";
 pub(super) const BEFORE: &str = "---- printed before the tests of its package ----\n";
-const AFTER: &str = "---- printed after the tests of its package ----\n";
+pub(super) const AFTER: &str = "---- printed after the tests of its package ----\n";
 
 /// Returns the output below a heading, or nothing if there is none. muster reports coverage itself, and the order with
 /// each failure.

@@ -22,7 +22,7 @@ use super::summary;
 use super::{Over, alone, not_here, plain};
 use crate::child::{End, Process};
 use crate::limits::TAIL_BYTES_MAX;
-use crate::process_end::{ended_with, how, suspect};
+use crate::process_end::{ended_with, how, suspect, with_crash_output};
 use crate::runner::Runner;
 
 /// Exit code of the harness when a test has failed.
@@ -275,13 +275,16 @@ impl<'a> BatchProcess<'a> {
     /// Reports the tests that were in flight when the process died. With several of them, the cause is unknown. If no
     /// test had begun yet, all tests of the program have the same fault.
     fn several_in_flight(&mut self, runner: &mut Runner, end: End, none_began: bool) -> io::Result<()> {
+        let printed =
+            past_capture(&runner.printed.last_since(self.flight.printed_before().unwrap_or(self.printed_bytes))?);
         let names: Vec<String> =
             if none_began { self.waiting.keys().cloned().collect() } else { self.flight.running().cloned().collect() };
         for item in names.iter().filter_map(|name| self.waiting.remove(name)).collect::<Vec<_>>() {
             self.begin(runner, &item)?;
             let message = format!("its program ended with {} before it ran a test", how(end));
             let result = TestResult { token: item.token, outcome: Outcome::Crashed, message, ..Default::default() };
-            runner.ended(if none_began { ended_with(result, end) } else { suspect(result, end) })?;
+            let result = if none_began { ended_with(result, end) } else { suspect(result, end) };
+            runner.ended(with_crash_output(result, &printed))?;
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ use super::not_here;
 use super::results::{add_output, add_unexplained, bytes_of, spoilt};
 use crate::child::{End, Process};
 use crate::limits::{AGAIN_MAX, MIMIC_DEATHS_MAX};
-use crate::process_end::{ended_with, suspect};
+use crate::process_end::{ended_with, suspect, with_crash_output};
 use crate::runner::Runner;
 
 /// A process and its tests.
@@ -281,11 +281,15 @@ impl BatchProcess<'_> {
 
     /// Reports these tests as the cause of the process's end, or as suspects if the cause `is_unknown`.
     fn blame(&mut self, runner: &mut Runner, names: &[String], end: End, is_unknown: bool) -> io::Result<()> {
+        let printed = runner.printed.last_since(self.flight.printed_before().unwrap_or(self.printed_bytes))?;
+        // There may be thousands of names, and the keeper needs the output only once.
+        let with_output: BTreeSet<String> = self.flight.running().cloned().collect();
         for name in names {
             let Some(item) = self.waiting.remove(name) else { continue };
             self.begin(runner, item.token)?;
             let result = TestResult { token: item.token, outcome: Outcome::Crashed, ..Default::default() };
-            runner.ended(if is_unknown { suspect(result, end) } else { ended_with(result, end) })?;
+            let result = if is_unknown { suspect(result, end) } else { ended_with(result, end) };
+            runner.ended(if with_output.contains(name) { with_crash_output(result, &printed) } else { result })?;
         }
         Ok(())
     }

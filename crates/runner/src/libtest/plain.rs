@@ -6,6 +6,7 @@ use std::io;
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
+use muster_frameworks::parse::libtest_text::past_capture;
 use muster_frameworks::printable;
 use muster_frameworks::runner_protocol::{Item, Outcome, TestResult};
 
@@ -19,7 +20,7 @@ use super::stalls;
 use super::summary::Summary;
 use crate::child::{End, Process};
 use crate::limits::AGAIN_MAX;
-use crate::process_end::{ended_with, suspect};
+use crate::process_end::{ended_with, suspect, with_crash_output};
 use crate::runner::Runner;
 use crate::unrunnable::not_here;
 
@@ -166,7 +167,8 @@ impl Ended<'_> {
             return Ok(TestResult { crash: STALLED.to_owned(), ..suspect(crashed, self.end) });
         }
         if !is_only_one {
-            return Ok(suspect(crashed, self.end));
+            let printed = past_capture(&runner.printed.last_since(self.printed.start)?);
+            return Ok(with_crash_output(suspect(crashed, self.end), &printed));
         }
         add_output(item, &runner.printed.last_since(self.printed.start)?)?;
         Ok(ended_with(TestResult { output_bytes: bytes_of(item), ..crashed }, self.end))

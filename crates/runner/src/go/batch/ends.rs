@@ -11,8 +11,9 @@ use super::BatchProcess;
 use crate::child::End;
 use crate::go::test::{EXIT_FAILED, Test};
 use crate::go::{coverage, main_output};
+use crate::limits::NOBODYS_BYTES_MAX;
 use crate::outputs::Held;
-use crate::process_end::{ended_with, how};
+use crate::process_end::{ended_with, how, with_crash_output};
 use crate::runner::Runner;
 use crate::unrunnable::not_here;
 
@@ -45,8 +46,10 @@ impl BatchProcess<'_> {
         let running = self.tests.values().filter(|test| test.is_running()).count();
         if running > 0 && self.has_timed_out() {
             self.in_flight_timed_out(runner)?;
-        } else if running > 0 && !self.panicked {
-            self.in_flight_crashed(runner, end, running > 1)?;
+        } else if running > 1 && !self.panicked {
+            self.in_flight_suspected(runner, end)?;
+        } else if running == 1 && !self.panicked {
+            self.in_flight_crashed(runner, end)?;
         } else if running == 0 && self.finished && matches!(end.code, Some(0 | EXIT_FAILED)) && !self.stops() {
             return self.left_out(runner, end);
         } else if self.ended == 0 && running == 0 {
@@ -104,6 +107,10 @@ impl BatchProcess<'_> {
     /// takes the failure.
     fn spoilt(&self, item: &Item, result: TestResult, end: End) -> TestResult {
         let mut held = Held::default();
+        if let Some(before) = self.before.as_ref().filter(|before| !before.is_empty()) {
+            held.add(item, before);
+            held.add(item, if self.nobodys.is_empty() { b"" } else { main_output::AFTER.as_bytes() });
+        }
         held.add(item, &self.nobodys);
         let message = format!("after its tests, the program ended with {}{}", how(end), self.why());
         let outcome = if end.code.is_some() || self.was_overdue { Outcome::Failed } else { Outcome::Crashed };
@@ -114,24 +121,38 @@ impl BatchProcess<'_> {
         spoilt
     }
 
-    /// Reports the tests in flight after a crash. A single one is known to have ended the process; several are only
-    /// suspects.
-    fn in_flight_crashed(&mut self, runner: &mut Runner, end: End, several: bool) -> io::Result<()> {
-        let death = self.death.clone().unwrap_or_default();
-        for name in self.running() {
-            let Some(mut test) = self.tests.remove(&name) else { continue };
+    /// Reports the test that has ended the process.
+    fn in_flight_crashed(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
+        let Some(mut test) = self.running().first().and_then(|name| self.tests.remove(name)) else { return Ok(()) };
+        test.begin(runner)?;
+        test.held.add(&test.item, &self.nobodys);
+        let death = self.death.as_deref().unwrap_or_default();
+        // The goroutine may be one that an earlier test has left. A second try, alone, would hide that.
+        let is_bug = GOROUTINE_BUGS.iter().any(|bug| death.starts_with(bug));
+        runner.ended(ended_with(test.gone(if is_bug { Outcome::Failed } else { Outcome::Crashed }, death), end))
+    }
+
+    /// Reports the tests that were running when the process ended. Any of them may be the cause.
+    fn in_flight_suspected(&mut self, runner: &mut Runner, end: End) -> io::Result<()> {
+        let suspects: Vec<Test> = self.running().iter().filter_map(|name| self.tests.remove(name)).collect();
+        let of_tests = suspects.iter().map(|test| test.held.latest()).collect::<Vec<_>>().concat();
+        let printed = [&of_tests[of_tests.len().saturating_sub(NOBODYS_BYTES_MAX)..], &self.nobodys].concat();
+        let death = self.death.as_deref().unwrap_or_default();
+        let crash = match (end.is_own(), death) {
+            (false, _) => String::new(),
+            (true, "") => how(end),
+            (true, _) => format!("{} ({death})", how(end)),
+        };
+        for mut test in suspects {
             test.begin(runner)?;
-            test.held.add(&test.item, &self.nobodys);
-            let result = if several {
-                let crash = if end.is_own() { how(end) } else { String::new() };
-                let cause = if crash.is_empty() || death.is_empty() { String::new() } else { format!(" ({death})") };
-                ended_with(TestResult { crash: crash + &cause, ..test.gone(Outcome::Suspect, &death) }, end)
+            if end.is_own() {
+                // The same attempt continues alone, with the same file.
+                std::mem::take(&mut test.held).discard(&test.item);
             } else {
-                // The goroutine may be one that an earlier test has left. A second try, alone, would hide that.
-                let is_bug = GOROUTINE_BUGS.iter().any(|bug| death.starts_with(bug));
-                ended_with(test.gone(if is_bug { Outcome::Failed } else { Outcome::Crashed }, &death), end)
-            };
-            runner.ended(result)?;
+                test.held.add(&test.item, &self.nobodys);
+            }
+            let result = TestResult { crash: crash.clone(), ..test.gone(Outcome::Suspect, death) };
+            runner.ended(with_crash_output(ended_with(result, end), &printed))?;
         }
         Ok(())
     }

@@ -24,6 +24,7 @@ use muster_proto::v1::keeper_event;
 /// Output of a Rust test that was stopped in a shared process.
 const CAPTURE_LOST: &[u8] =
     b"[the test harness loses what a stopped test has printed; to see it, use --isolate process]\n";
+const CRASH_OUTPUT: &str = "---- last output of the process that crashed, by this test or others ----\n";
 const OTHER_TIMED_OUT: &str = "another test in its process exceeded its time limit";
 
 impl Keeper {
@@ -66,6 +67,11 @@ impl Keeper {
         exited.process_start_us = self.note_process_cost(slot, &current, wall_us);
         if result.outcome == TestOutcome::Crashed && result.message.is_empty() && self.is_libtest(&current) {
             add_panic(&mut exited);
+        }
+        if result.outcome == TestOutcome::Failed && !result.crash_output.is_empty() {
+            let mut output = Output::of(&exited);
+            output.add_text(&[CRASH_OUTPUT, &result.crash_output].concat());
+            output.tell(&mut exited);
         }
         let Some(runner) = &mut self.slots[slot].runner else { return exited };
         if runner.opening.token == current.start.token && runner.opening.group > 0 {
@@ -373,6 +379,10 @@ impl Output {
         if has_more && printed_to(&self.path).and_then(copied).is_err() {
             self.error = true;
         }
+    }
+
+    fn add_text(&mut self, text: &str) {
+        self.error |= printed_to(&self.path).and_then(|mut target| target.write_all(text.as_bytes())).is_err();
     }
 
     fn tell(&self, exited: &mut KeeperExited) {

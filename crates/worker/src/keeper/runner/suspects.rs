@@ -33,12 +33,12 @@ impl Suspects {
         if !left.remove(&task.index) || (has_passed && !left.is_empty()) {
             return None;
         }
-        let (TestResult { crash, exit_code, signal, .. }, _) = self.0.remove(&key)?;
+        let (TestResult { crash, crash_output, exit_code, signal, .. }, _) = self.0.remove(&key)?;
         let message =
             format!("its program ended with {crash} while it ran beside other tests; alone, each of them passes");
         // By the exit code, the coordinator knows that a retry needs the other tests.
         let exit_code = exit_code.or_else(|| Some(SIGNAL_BASE.saturating_add_unsigned(signal)));
-        has_passed.then(|| TestResult { outcome: Outcome::Failed, message, exit_code, ..result.clone() })
+        has_passed.then(|| TestResult { outcome: Outcome::Failed, message, exit_code, crash_output, ..result.clone() })
     }
 
     /// Returns true if this test is a suspect of a crash that is not explained yet.
