@@ -3,6 +3,7 @@
 
 use std::process::Stdio;
 
+use crate::support::suite::Suite;
 use crate::support::{Sandbox, until};
 use rustix::process::Signal;
 
@@ -192,4 +193,20 @@ fn closed_pipe_ends_reader_quietly() {
     let done = child.wait_with_output().expect("our own child");
     assert_eq!(done.status.code(), Some(0), "{done:?}");
     assert!(done.stderr.is_empty(), "{done:?}");
+}
+
+#[test]
+fn one_slot_is_plain_pytest_beside_another_run() {
+    let tests = "import os, pytest\nran = []\n@pytest.mark.parametrize('number', range(6))\ndef test_a(number):\n    \
+                 assert 'PYTEST_XDIST_WORKER' not in os.environ and len(ran) == number; ran.append(number)\n";
+    let Some(suite) = Suite::new(&[("test_a.py", tests)]) else { return };
+    blocked(&suite.sandbox, "a");
+    let host = suite.sandbox.start("a", "run --cmds a.txt --slots 3");
+    started(&suite.sandbox, "a");
+    let done = suite.muster(&["--slots", "1", "--run-id", "one"]).exits(0).says("joined process");
+    done.says("one process: --slots 1 was given").does_not_say("is ignored").says("6 selected = 6 passed");
+    suite.sandbox.run("rerun one --slots 1").exits(0).does_not_say("is ignored");
+    suite.sandbox.run("rerun one").exits(1).does_not_say("--slots 1 was given");
+    suite.sandbox.release("a.gate");
+    host.wait().exits(0);
 }

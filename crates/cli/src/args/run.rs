@@ -155,6 +155,19 @@ pub(crate) struct Hosting {
     #[arg(long, value_name = "N", env = "MUSTER_SLOTS", hide_env_values = true,
           value_parser = clap::value_parser!(u32).range(1..=i64::from(SLOTS_MAX)))]
     pub(crate) slots: Option<u32>,
+    /// The option to name if the process that hosts has other slots. `None` if the run obeys it on any slots.
+    #[arg(skip = Some("--slots"))]
+    pub(crate) option: Option<&'static str>,
+}
+
+impl Hosting {
+    /// Takes the number of slots that results from this option of the framework.
+    pub(crate) fn follow(&mut self, option: &'static str, slots: Option<u32>) {
+        if std::mem::replace(&mut self.slots, slots) != slots {
+            // A framework that is told to use one process does so on any slots.
+            self.option = Some(option).filter(|_| slots != Some(1));
+        }
+    }
 }
 
 /// Reports of a run, and their destinations.

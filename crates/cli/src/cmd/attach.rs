@@ -9,7 +9,6 @@ use super::follow::Follow;
 use super::pytest::SessionEnds;
 use super::{Context, programs, resolve};
 use crate::args::AttachArgs;
-use crate::args::run::Hosting;
 use crate::exit_code::CommandResult;
 use crate::host::Reader;
 use crate::report::sanitise;
@@ -23,9 +22,13 @@ pub(crate) async fn attach(context: &Context, args: &AttachArgs) -> CommandResul
     }
     drop(reader);
     let asked = run.options.as_ref().and_then(|options| programs::Invocation::of(options.runner.as_ref()?));
-    let slots = asked.map_or(args.hosting.slots, |asked| asked.slots(args.hosting.slots));
-    let slots = run.options.as_ref().map_or(slots, |options| super::pytest::slots(options, slots));
-    let mut follow = Follow::begin(context, &Hosting { slots }, &args.reports, &run_id, false)?;
+    let mut hosting = args.hosting.clone();
+    match (asked, &run.options) {
+        (Some(asked), _) => hosting.follow("-p", asked.slots(hosting.slots)),
+        (None, Some(options)) => hosting.follow("-n", super::pytest::slots(options, hosting.slots)),
+        (None, None) => {}
+    }
+    let mut follow = Follow::begin(context, &hosting, &args.reports, &run_id, false)?;
     follow.ends = SessionEnds::of(&run);
     follow.fetch.in_copy = follow.ends.in_copy;
     let began_ms = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| u64::try_from(time.as_millis()).unwrap_or(0));

@@ -38,6 +38,8 @@ pub(super) struct Draft<'a> {
     pub(super) reports: &'a ReportArgs,
     pub(super) open: OpenRun,
     pub(super) goal: Goal,
+    /// True for a new local run of pytest with `--slots 1`. That is plain pytest, whatever slots the host has.
+    pub(super) is_plain_pytest: bool,
     /// Names of the variables that were encrypted in an earlier run.
     private: BTreeSet<Bytes>,
     /// `None` once the workers can get the run's files.
@@ -60,8 +62,24 @@ impl<'a> Draft<'a> {
     ) -> Self {
         let private = private_env::reveal(&mut open.options.get_or_insert_default().env);
         crate::traces::begin(open.options.get_or_insert_default());
-        let pending = Some(PendingSession::new(context, hosting));
-        Self { context, reports, open, goal, private, plan: Some(plan), sent_at: None, pending, follow: None }
+        let runner = open.options.as_ref().and_then(|options| options.runner.as_ref());
+        let is_plain_pytest = hosting.slots == Some(1)
+            && runner.is_some_and(muster_frameworks::pytest::is_here)
+            && !matches!(goal, Goal::Run { existing: Some(_), .. });
+        let hosting = Hosting { option: hosting.option.filter(|_| !is_plain_pytest), ..hosting.clone() };
+        let pending = Some(PendingSession::new(context, &hosting));
+        Self {
+            context,
+            reports,
+            open,
+            goal,
+            is_plain_pytest,
+            private,
+            plan: Some(plan),
+            sent_at: None,
+            pending,
+            follow: None,
+        }
     }
 
     pub(super) fn options(&mut self) -> &mut RunOptions {

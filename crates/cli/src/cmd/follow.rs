@@ -79,7 +79,7 @@ pub(crate) struct PendingSession {
 impl PendingSession {
     /// Creates a session that is not connected.
     pub(crate) fn new(context: &Context, hosting: &Hosting) -> Self {
-        let (session, said) = Session::new(context.place.clone(), hosting.slots);
+        let (session, said) = Session::new(context.place.clone(), hosting.slots, hosting.option);
         Self { session: Arc::new(session), said }
     }
 

@@ -11,7 +11,6 @@ use super::launch::{Source, launch};
 use super::submit::{client_name, new_run_id};
 use super::{Context, programs, pytest, resolve, test_rules};
 use crate::args::RerunArgs;
-use crate::args::run::Hosting;
 use crate::exit_code::{CommandResult, Failure};
 use crate::host::Reader;
 use crate::out;
@@ -52,7 +51,7 @@ pub(crate) async fn rerun(context: &Context, args: &RerunArgs) -> CommandResult 
     let mut options = run.options.clone().unwrap_or_default();
     options.description = what.clone();
     let headline = format!("{what} · {} of {} tasks", tasks.len(), run.ledger.unwrap_or_default().selected);
-    let mut hosting = Hosting { slots: args.hosting.slots };
+    let mut hosting = args.hosting.clone();
     let source = match options.runner.as_ref().map(programs::Invocation::of) {
         None => Source::Commands(Box::default()),
         Some(None) => {
@@ -60,11 +59,11 @@ pub(crate) async fn rerun(context: &Context, args: &RerunArgs) -> CommandResult 
             if let Some(runner) = &mut options.runner {
                 muster_frameworks::pytest::expect_default_slots(runner, is_default);
             }
-            hosting.slots = pytest::slots(&options, hosting.slots);
+            hosting.follow("-n", pytest::slots(&options, hosting.slots));
             Source::Pytest(pytest::Request::default())
         }
         Some(Some(asked)) => {
-            hosting.slots = asked.slots(hosting.slots);
+            hosting.follow("-p", asked.slots(hosting.slots));
             Source::Programs(asked)
         }
     };

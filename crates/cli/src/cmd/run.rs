@@ -63,7 +63,7 @@ fn source(context: &Context, args: &mut RunArgs, commands: bool) -> Result<(Sour
     }
     let Some(asked) = asked(context, args)? else {
         let (request, options) = pytest::Request::of(args, place)?;
-        args.hosting.slots = pytest::slots(&options, args.hosting.slots);
+        args.hosting.follow("-n", pytest::slots(&options, args.hosting.slots));
         return Ok((Source::Pytest(request), options));
     };
     if args.collect == Collect::Worker {
@@ -118,7 +118,7 @@ fn asked(context: &Context, args: &mut RunArgs) -> Result<Option<programs::Invoc
     if args.reports.go_json && context.json() {
         return Err(Failure::usage("-json and --output json both need standard output: use -json with --events FILE"));
     }
-    args.hosting.slots = asked.slots(args.hosting.slots);
+    args.hosting.follow("-p", asked.slots(args.hosting.slots));
     Ok(Some(asked))
 }
 

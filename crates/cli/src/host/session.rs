@@ -27,6 +27,8 @@ pub(crate) struct Session {
     place: ProjectDir,
     /// Number of slots that the user requested.
     slots_told: Option<NonZeroU32>,
+    /// The option to name if another process hosts with other slots.
+    slots_option: Option<&'static str>,
     /// True if this process runs tasks while it hosts.
     works: bool,
     role: AsyncMutex<Role>,
@@ -52,11 +54,16 @@ enum Role {
 
 impl Session {
     /// Creates a session that is not connected yet.
-    pub(crate) fn new(place: ProjectDir, slots_told: Option<u32>) -> (Self, Notices) {
+    pub(crate) fn new(
+        place: ProjectDir,
+        slots_told: Option<u32>,
+        slots_option: Option<&'static str>,
+    ) -> (Self, Notices) {
         let (say, said) = mpsc::channel(SAID_LINES_MAX);
         let session = Self {
             place,
             slots_told: slots_told.and_then(NonZeroU32::new),
+            slots_option,
             works: true,
             role: AsyncMutex::new(Role::Outside),
             failed: watch::Sender::new(None),
@@ -68,7 +75,7 @@ impl Session {
 
     /// Creates a session for a command that only writes and then leaves. While it hosts, no tasks run.
     pub(crate) fn without_worker(place: ProjectDir) -> (Self, Notices) {
-        let (session, said) = Self::new(place, None);
+        let (session, said) = Self::new(place, None, None);
         (Self { works: false, ..session }, said)
     }
 
@@ -158,8 +165,8 @@ impl Session {
         }
         let has = counted(*slots, "slot");
         self.say(format!("joined process {pid}, which hosts this project · {has} for all runs together")).await;
-        if let Some(told) = self.slots_told.filter(|told| told.get() != *slots) {
-            self.say(format!("--slots {told} is ignored: host process {pid} has {has}")).await;
+        if let Some((option, told)) = self.slots_option.zip(self.slots_told.filter(|told| told.get() != *slots)) {
+            self.say(format!("{option} {told} is ignored: host process {pid} has {has}")).await;
         }
     }
 

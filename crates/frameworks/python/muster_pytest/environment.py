@@ -26,6 +26,7 @@ PRIVATE = (
     "MUSTER_RUNNER_STDIO",
     "MUSTER_COLLECT_SOCKET",
     "MUSTER_ONE_PROCESS",
+    "MUSTER_ONE_SLOT",
     "MUSTER_NO_FORK",
     "MUSTER_INDEPENDENT",
     "MUSTER_TEST_MS",
@@ -68,6 +69,8 @@ class Context:
         # Suites put it into names of databases, so it has the form of pytest-xdist's.
         self.uid = uuid.UUID(int=random.Random(os.fsencode(self.run)).getrandbits(128), version=4).hex
         self.slot = int(given.get("MUSTER_SLOT") or 0)
+        # The user has asked for one slot, but another command hosts the run with more.
+        self.keeps_one_slot = bool(given.get("MUSTER_ONE_SLOT"))
         self.slots = int(given.get("MUSTER_SLOTS") or 1)
         # Nobody has chosen that number, so the suite may.
         self.default_slots = bool(given.get("MUSTER_DEFAULT_SLOTS"))
@@ -76,7 +79,7 @@ class Context:
         self.processors = self.slots if self.socket else os.cpu_count() or 1
         self.only_worker = bool(given.get("MUSTER_ONLY_WORKER"))
         # No other process will run tests of the suite.
-        self.one_slot = given.get("MUSTER_SLOTS") == "1" and self.only_worker
+        self.one_slot = self.keeps_one_slot or (given.get("MUSTER_SLOTS") == "1" and self.only_worker)
         self.alone = self.one_slot or bool(given.get("MUSTER_ONE_PROCESS"))
         self.no_fork = bool(given.get("MUSTER_NO_FORK"))
         # The user says that no test depends on another.

@@ -125,7 +125,7 @@ def limit_slots(wishes: Wishes, context: Context) -> list[str]:
 
 def one_process(config: pytest.Config, wishes: Wishes, context: Context) -> str:
     """Why options like those of pytest-xdist allow no workers; empty if they do."""
-    found = limit(wishes, context)
+    found = process_limit.given("--slots", 1) if context.keeps_one_slot else limit(wishes, context)
     if found is not None and found.processes <= 1:
         return found.reason
     return "the suite has its own option `dist`, which workers would change" if "dist" in own_options(config) else ""

@@ -28,6 +28,6 @@ pub use plugin::{PLUGIN, fill_in, install, installed};
 pub use processes::processes_wanted;
 pub use spec::{
     PLUGIN_ARGUMENT, Suite, allow_head_start, describe_last_run, expect_at_end, expect_bundles, expect_default_slots,
-    expect_shape, has_default_slots, is_here, is_independent, run_in_one_process, runner_spec,
+    expect_one_slot, expect_shape, has_default_slots, is_here, is_independent, run_in_one_process, runner_spec,
 };
 pub use tasks::tasks;

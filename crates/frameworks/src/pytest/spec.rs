@@ -112,6 +112,11 @@ pub fn expect_default_slots(spec: &mut RunnerSpec, is_default: bool) {
     set_flag(spec, DEFAULT_SLOTS, is_default);
 }
 
+/// Notes whether the suite must run as on one slot, although the host has more.
+pub fn expect_one_slot(spec: &mut RunnerSpec, is_wanted: bool) {
+    set_flag(spec, "MUSTER_ONE_SLOT", is_wanted);
+}
+
 /// Returns what [`expect_default_slots`] has noted.
 pub fn has_default_slots(spec: &RunnerSpec) -> bool {
     spec.env.iter().any(|variable| variable.key == DEFAULT_SLOTS)

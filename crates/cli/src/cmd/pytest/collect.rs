@@ -228,7 +228,7 @@ mod tests {
     async fn received(frames: &[&str], how: Option<RunnersEnded>) -> Result<Listing, Stopped> {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let place = ProjectDir::find(Some(dir.path())).expect("there is a working directory");
-        let (session, mut said) = Session::new(place.clone(), None);
+        let (session, mut said) = Session::new(place.clone(), None, None);
         let (listener, path) = socket::listen_for_listing(&place).expect("a short path");
         let (end, mut ended) = oneshot::channel();
         let bytes: Vec<u8> =

@@ -143,6 +143,8 @@ async fn load(draft: &mut Draft<'_>, request: &Request) -> Result<Collected, Fai
         None if on_worker => draft.send_files(Extra::default()).await?,
         None => {}
     }
+    let has_more_slots = draft.is_plain_pytest && draft.follow().await?.session.slots_now().await > 1;
+    draft.options().runner.iter_mut().for_each(|runner| pytest::expect_one_slot(runner, has_more_slots));
     let options = draft.options().clone();
     if on_worker {
         // The worker must match the requirements that all tasks of the run have.
