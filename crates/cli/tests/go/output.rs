@@ -101,3 +101,28 @@ func TestB(t *testing.T) { t.Run(\"case\", func(t *testing.T) { open(t)
     let Some(done) = run_code(code, "", ".") else { return };
     done.exits(1).says("a_test.go:7 · failed: no such user").says("a_test.go:9 · case failed: not equal");
 }
+
+/// Go names the test that continued last, and that one passes.
+const PARALLEL: &str = "\
+var began, printed = make(chan bool), make(chan bool)
+func TestFails(t *testing.T) { t.Parallel(); <-began; println(\"query failed\"); close(printed); t.Error(\"wrong\") }
+func TestPasses(t *testing.T) { t.Parallel(); t.Log(\"logged\\nby another\"); close(began); <-printed }
+func TestSerial(t *testing.T) { println(\"printed earlier\") }";
+
+#[test]
+fn parallel_failure_shows_what_was_printed() {
+    for (args, shown) in [("", [1, 0, 0, 0]), ("-v", [1, 1, 1, 1])] {
+        let Some(done) = run_code(PARALLEL, "", &format!(". -parallel 2 {args}")) else { return };
+        let texts = ["query failed", "logged", "by another", "printed earlier"];
+        assert_eq!(texts.map(|text| done.stdout.matches(text).count()), shown, "{args}: {}", done.stdout);
+    }
+}
+
+#[test]
+fn crash_and_timeout_show_the_output_of_main() {
+    for body in ["os.Exit(3)", "select {}"] {
+        let code = CODE.replace("t.Error(\"wrong\")", body);
+        let Some(done) = run_code(&code, "", ". -run Fails$ -timeout 1s") else { return };
+        done.exits(1).says("│ db is up");
+    }
+}

@@ -12,6 +12,7 @@ use muster_frameworks::runner_protocol::{Item, Program, TestResult};
 
 use super::flags::TestFlags;
 use super::main_output::{self, BEFORE, SHUFFLED};
+use super::meanwhile::Meanwhile;
 use super::reason::Sources;
 use super::test::{Stage, Test};
 use super::time_limit::TimeLimit;
@@ -49,6 +50,8 @@ pub(super) struct BatchProcess<'a> {
     nobodys: Vec<u8>,
     /// Output before the first test, until a failure shows it. `None` if no test has begun.
     before: Option<Vec<u8>>,
+    /// `None` until a parallel test has continued, and if all output is shown anyway.
+    meanwhile: Option<Meanwhile>,
     /// Line with the order of the tests, if the order is random.
     shuffled: Vec<u8>,
     /// Reason for which the program died.
@@ -84,6 +87,7 @@ impl<'a> BatchProcess<'a> {
             settled: false,
             nobodys: Vec::new(),
             before: None,
+            meanwhile: None,
             shuffled: Vec::new(),
             death: None,
             failed_again: None,
@@ -207,6 +211,9 @@ impl<'a> BatchProcess<'a> {
             Event::Continued { id } => {
                 self.panicked = false;
                 if let Some(test) = self.tests.get_mut(&id) {
+                    if !self.alone && !self.asked.verbose && test.stage == Stage::Paused {
+                        test.continued_at = Some(self.meanwhile.get_or_insert_default().position());
+                    }
                     test.goes(Stage::Running);
                     test.begin(runner)?;
                 }
@@ -217,6 +224,7 @@ impl<'a> BatchProcess<'a> {
                 let note = GoNote::of(&bytes, &id).inspect(|note| test.attributes.add(&id, *note));
                 if self.asked.verbose || (note.is_none() && !is_frame(&bytes, &id)) {
                     test.output(&id, &bytes);
+                    self.meanwhile.iter_mut().for_each(|meanwhile| meanwhile.add(Some(test.item.token), &bytes));
                 }
             }
             Event::Output { id: None, bytes } => self.nobodys(&bytes),
@@ -243,8 +251,14 @@ impl<'a> BatchProcess<'a> {
         if self.ended == 0 && bytes.starts_with(SHUFFLED) {
             self.shuffled = bytes.to_vec();
         }
+        self.meanwhile.iter_mut().for_each(|meanwhile| meanwhile.add(None, bytes));
         let room = NOBODYS_BYTES_MAX.saturating_sub(self.nobodys.len());
         self.nobodys.extend_from_slice(&bytes[..bytes.len().min(room)]);
+    }
+
+    /// Gives the first failure what the program has printed before its tests.
+    fn show_main(&mut self, test: &mut Test) {
+        test.held.add(&test.item, &self.before.replace(Vec::new()).unwrap_or_default());
     }
 
     fn test_ended(&mut self, runner: &mut Runner, mut end: CaseEnd) -> io::Result<()> {
@@ -262,7 +276,10 @@ impl<'a> BatchProcess<'a> {
         let Some(mut test) = self.tests.remove(&end.id) else { return Ok(()) };
         if end.outcome == CaseOutcome::Failed {
             test.held.add(&test.item, &self.shuffled);
-            test.held.add(&test.item, &self.before.replace(Vec::new()).unwrap_or_default());
+            if let Some((meanwhile, position)) = self.meanwhile.as_ref().zip(test.continued_at) {
+                test.held.add(&test.item, &meanwhile.lacked_by(test.item.token, position));
+            }
+            self.show_main(&mut test);
             if self.failed == 0 {
                 self.first_failed.clone_from(&end.id);
             }

@@ -9,6 +9,7 @@ mod batch;
 mod coverage;
 mod flags;
 mod main_output;
+mod meanwhile;
 mod reason;
 mod subtest_logs;
 mod test;

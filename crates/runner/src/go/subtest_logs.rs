@@ -8,7 +8,7 @@ use muster_frameworks::parse::is_go_log;
 use crate::limits::SUBTEST_LOGS_BYTES_MAX;
 
 /// Indentation of the further lines of a logged message.
-const LOGGED_ON: &[u8] = b"        ";
+pub(super) const LOGGED_ON: &[u8] = b"        ";
 
 /// Logged messages of the subtests of one test that Go has not reported yet.
 #[derive(Default)]

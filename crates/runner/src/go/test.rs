@@ -51,6 +51,8 @@ pub(super) struct Test {
     /// True if Go has found a data race while the test ran.
     has_race: bool,
     pub(super) held: Held,
+    /// Position in the output of parallel tests at which this one continued. `None` if it is not parallel.
+    pub(super) continued_at: Option<usize>,
     pub(super) attributes: Attributes,
     subtest_logs: SubtestLogs,
     /// Names of failed subtests without failed subtests of their own.
@@ -74,6 +76,7 @@ impl Test {
             has_passed: false,
             has_race: false,
             held: Held::default(),
+            continued_at: None,
             attributes: Attributes::default(),
             subtest_logs: SubtestLogs::default(),
             failed: Vec::new(),
@@ -113,7 +116,7 @@ impl Test {
     /// Resets the test after its process ended, so that it can run in another one.
     pub(super) fn again(&mut self) {
         std::mem::take(&mut self.held).discard(&self.item);
-        (self.stage, self.ran) = (Stage::Waiting, Duration::ZERO);
+        (self.stage, self.ran, self.continued_at) = (Stage::Waiting, Duration::ZERO, None);
         (self.rounds, self.rounds_us, self.has_passed, self.has_race) = (0, 0, false, false);
         (self.first, self.failed_more, self.subtest_logs) = (None, 0, SubtestLogs::default());
         self.failed.clear();

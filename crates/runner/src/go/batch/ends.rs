@@ -92,6 +92,7 @@ impl BatchProcess<'_> {
             let Some(mut test) = self.tests.remove(&name) else { continue };
             test.begin(runner)?;
             test.held.add(&test.item, &self.nobodys);
+            self.show_main(&mut test);
             runner.ended(test.gone(Outcome::Failed, message.trim_start_matches("panic: ")))?;
             self.failed += 1;
             self.first_failed = name;
@@ -126,6 +127,7 @@ impl BatchProcess<'_> {
         let Some(mut test) = self.running().first().and_then(|name| self.tests.remove(name)) else { return Ok(()) };
         test.begin(runner)?;
         test.held.add(&test.item, &self.nobodys);
+        self.show_main(&mut test);
         let death = self.death.as_deref().unwrap_or_default();
         // The goroutine may be one that an earlier test has left. A second try, alone, would hide that.
         let is_bug = GOROUTINE_BUGS.iter().any(|bug| death.starts_with(bug));
