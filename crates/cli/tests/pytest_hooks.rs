@@ -193,3 +193,24 @@ def pytest_runtestloop(session):
     assert_eq!(noted, ["ran"]);
     assert!(printed.contains("pytest_runtestloop in conftest.py runs a program"), "{printed}");
 }
+
+#[test]
+fn plugin_that_a_fixture_registers_has_its_end() {
+    let tests = "\
+import pytest
+class Budget:
+    def pytest_terminal_summary(self, terminalreporter): terminalreporter.write_line('7 queries')
+    def pytest_sessionfinish(self, session): session.exitstatus = STATUS
+@pytest.fixture
+def budget(request): request.config.pluginmanager.register(Budget())
+def test_a(budget): pass
+def test_b(): pass
+";
+    for (status, option) in [(0, "--group-by=none"), (1, "--group-by=none"), (1, "--no-fork")] {
+        let Some(suite) = Suite::new(&[("test_a.py", &tests.replace("STATUS", &status.to_string()))]) else { return };
+        assert_eq!(suite.pytest(&[]), Some(status));
+        let done = suite.muster(&["--slots", "2", option]).exits(status);
+        assert_eq!(done.stdout.matches("7 queries").count(), 1, "{}", done.stdout);
+        assert_eq!(done.stdout.contains("--slots 1"), status != 0, "{}", done.stdout);
+    }
+}

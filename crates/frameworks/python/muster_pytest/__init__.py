@@ -116,6 +116,7 @@ run: tests may have changed either.
     setups.py       whether a new process can replace a runner
     warm_up.py      ... which may have to fill a slow cache again
     added.py        tests that plugins add while others run
+    late_plugins.py ... and plugins that tests add
     again.py        tests that plugins run again
     artifacts.py    files of other runners, such as screenshots, and those of tests that have moved
     shared_setups.py surrounds the setup of a fixture that tests share

@@ -128,7 +128,8 @@ def leave(code, plugin, own):
     """Ends this process as Python does, but for threads that a test left running: they do not keep it."""
     # The keeper shows all output of a runner that fails.
     is_silent = code == 0 and plugin.runner is not None and not plugin.whole
-    with last_output.kept(plugin.runner, plugin.context.role != "runner") if is_silent else contextlib.nullcontext():
+    # A runner that has loaded the suite itself repeats the template's exit handlers.
+    with last_output.kept(plugin.runner, is_own=plugin.context.role != "runner") if is_silent else contextlib.nullcontext():
         atexit._run_exitfuncs()
         plugin.finalizers.run()
         capture.flush()

@@ -18,8 +18,8 @@ ERRORS = ("Exception ignored", "Error in atexit")
 
 
 @contextlib.contextmanager
-def kept(runner: Runner, is_forked: bool) -> Iterator[None]:
-    """Leaves the output of this block to the template."""
+def kept(runner: Runner, is_own: bool) -> Iterator[None]:
+    """Leaves the output of this block to the template. Unless it `is_own`, the template prints it too, and only errors are kept."""
     capture.flush()
     start = runner.stdio.size()
     yield
@@ -28,8 +28,8 @@ def kept(runner: Runner, is_forked: bool) -> Iterator[None]:
     with contextlib.suppress(OSError):
         cut = max(start, runner.stdio.size() - limits.LAST_OUTPUT_BYTES_MAX)
         text = runner.stdio.read_from(cut).decode(errors="replace")
-        # A runner that has loaded the suite itself repeats the template's handlers.
-        if text.strip() and (is_forked or any(error in text for error in ERRORS)):
+        # The keeper shows all output of a runner that fails.
+        if text.strip() and not runner.has_added_failure and (is_own or any(error in text for error in ERRORS)):
             runner.journal.append({"last_output": ("[the beginning is left out]\n" if cut > start else "") + text})
 
 

@@ -1,5 +1,6 @@
 """The hooks by which pytest works for muster, in all roles."""
 
+import contextlib
 import json
 import os
 import sys
@@ -476,7 +477,8 @@ class Plugin:
                 snapshots.spare_others(session, self.runner.nodeids_run())
         if is_worker := self.runner is not None and not self.whole:
             child.begin_output(session)
-        yield
+        with self.runner.late_plugins.ending(self.runner) if is_worker else contextlib.nullcontext():
+            yield
         if is_worker:
             session.config.workeroutput["exitstatus"] = int(session.exitstatus)
             again.leave_report(session.config.workeroutput)

@@ -16,6 +16,7 @@ from muster_pytest.checks import Checks
 from muster_pytest.databases import Databases
 from muster_pytest.failure_limit import FailureLimit
 from muster_pytest.following import ANY, NOTHING, Following, Idle, shares_something
+from muster_pytest.late_plugins import LatePlugins
 from muster_pytest.listing import Stand
 from muster_pytest.ports import Ports
 from muster_pytest.repeater import Repeater
@@ -82,7 +83,7 @@ class Runner:
         self.checks = self.new_checks()
         self.idle = Idle(session.config)
         self.setups = Setups(self.idle)
-        self.added = Added(session)
+        self.added, self.late_plugins = Added(session), LatePlugins(session)
         self.ports = Ports(context.slot)
         self.databases = Databases(self)
         self.pools = pools.Share(context)
