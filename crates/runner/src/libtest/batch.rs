@@ -361,7 +361,8 @@ impl<'a> BatchProcess<'a> {
         }
         let (last, result) = self.last.take().unzip();
         results.extend(result);
-        if let Some((item, result)) = last.as_ref().or(ended.last().map(|ended| &ended.item)).zip(results.last_mut()) {
+        let item = last.as_ref().or_else(|| ended.last().map(|ended| &ended.item));
+        if let Some((item, result)) = item.zip(results.last_mut()) {
             if self.alone && last.is_some() {
                 // Until now, the process could still print.
                 result.output_bytes = alone::trim_or_keep(item);
