@@ -165,7 +165,7 @@ impl Hosting {
     pub(crate) fn follow(&mut self, option: &'static str, slots: Option<u32>) {
         if std::mem::replace(&mut self.slots, slots) != slots {
             // A framework that is told to use one process does so on any slots.
-            self.option = Some(option).filter(|_| slots != Some(1));
+            self.option = (slots != Some(1)).then_some(option);
         }
     }
 }
