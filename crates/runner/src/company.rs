@@ -2,7 +2,7 @@
 //! the keeper only learns that they make progress.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -26,6 +26,8 @@ pub(crate) struct Company {
     program: String,
     /// Names of the tests that have no result in this batch yet, by token.
     open: BTreeMap<u64, String>,
+    /// Output files of the tests that are no companions, by token.
+    outputs: BTreeMap<u64, String>,
     /// Tokens of the tests that have failed or crashed before, and have since run alone.
     confirming: BTreeSet<u64>,
     /// Names of the tests that have passed in the current process.
@@ -56,6 +58,7 @@ impl Company {
         let mut own: BTreeMap<String, Item> = items.into_iter().map(|item| (item.name().to_owned(), item)).collect();
         let mut company = Self { dir: dir.to_owned(), program: program.to_owned(), ..Self::default() };
         company.open.extend(own.iter().map(|(name, item)| (item.token, name.clone())));
+        company.outputs.extend(own.values().map(|item| (item.token, item.output.clone())));
         company.confirming.extend(own.values().filter(|item| item.confirms).map(|item| item.token));
         let listed = names.iter().map(|name| own.remove(name).unwrap_or_else(|| company.companion(name)));
         let mut all: Vec<Item> = listed.collect();
@@ -67,8 +70,12 @@ impl Company {
         self.count += 1;
         let token = COMPANION_BIT | self.count;
         self.open.insert(token, name.to_owned());
-        let output = self.dir.join(self.count.to_string()).to_string_lossy().into_owned();
+        let output = self.output_of(token).to_string_lossy().into_owned();
         Item { token, item: format!("{} {name}", self.program), output, ..Item::default() }
+    }
+
+    fn output_of(&self, companion: u64) -> PathBuf {
+        self.dir.join((companion & !COMPANION_BIT).to_string())
     }
 
     /// Returns the tests that have passed in a process that has died. The remaining tests may need them in the next one.
@@ -113,14 +120,49 @@ impl Company {
 
     /// Returns the result that has waited for the end of the program.
     pub(crate) fn over(mut self) -> io::Result<Option<TestResult>> {
-        gone(fs::remove_dir_all(&self.dir))?;
-        if let (Some(failure), Some(last)) = (self.after_tests, &mut self.held) {
+        let mut last = self.held.take();
+        if let (Some(failure), Some(last)) = (self.after_tests.take(), &mut last) {
+            let report = self.output_of(failure.token);
             *last = TestResult { token: last.token, output_bytes: last.output_bytes, wall_us: last.wall_us, ..failure };
+            match self.outputs.get(&last.token).filter(|_| report.exists()).map(|own| append(&report, own)) {
+                Some(Ok(bytes)) => last.output_bytes = bytes,
+                Some(Err(_)) => last.output_lost = true,
+                None => {}
+            }
         }
-        Ok(self.held)
+        gone(fs::remove_dir_all(&self.dir))?;
+        Ok(last)
     }
+}
+
+/// Returns the new size of the file `to`.
+fn append(from: &Path, to: &str) -> io::Result<u64> {
+    let mut to = File::options().create(true).append(true).open(to)?;
+    io::copy(&mut File::open(from)?, &mut to)?;
+    Ok(to.metadata()?.len())
 }
 
 fn gone(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_test_gets_the_report_of_the_program() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let output = dir.path().join("own").to_str().expect("text").to_owned();
+        let own = Item { token: 7, item: "p own".into(), output: output.clone(), ..Item::default() };
+        let (mut company, all) =
+            Company::gather(&dir.path().join("company"), "p", &["other".into()], vec![own]).expect("writable");
+        company.ended(TestResult { token: 7, outcome: Outcome::Passed, ..TestResult::default() });
+        fs::write(&all[0].output, "leaked\n").expect("writable");
+        let token = all[0].token;
+        company.ended(TestResult { token, outcome: Outcome::Failed, after_tests: true, ..TestResult::default() });
+        let last = company.over().expect("readable").expect("a result");
+        assert_eq!((last.token, last.outcome, last.output_bytes), (7, Outcome::Failed, 7));
+        assert_eq!(fs::read_to_string(output).expect("written"), "leaked\n");
+    }
 }
