@@ -1,5 +1,4 @@
-//! What parallel tests print past `t.Log`, as loggers do. Go does not say which test has printed it, so it may belong to
-//! any that is running.
+//! Keeps the lines that parallel tests print without `t.Log`. Go does not say which test has printed such a line.
 
 use std::collections::VecDeque;
 
@@ -13,13 +12,14 @@ const HEADING: &[u8] = b"---- printed meanwhile, by this test or parallel ones -
 /// The latest of that output.
 #[derive(Default)]
 pub(super) struct Meanwhile {
-    /// Lines, each with the token of the test that has got it.
+    /// Each line has the token of the test whose output already contains it.
     lines: VecDeque<(Option<u64>, Vec<u8>)>,
     bytes: usize,
     /// Number of lines so far.
     count: usize,
-    /// True after a line of `t.Log`, and below it, after a part of a line.
+    /// True if the last line came from `t.Log`.
     is_logging: bool,
+    /// True if the last line is not complete yet.
     is_within_line: bool,
 }
 
